@@ -73,6 +73,7 @@ def process_options(directory: Path) -> dict:
     """Returns `subprocess` options for an unprivileged process with a clean environment."""
     environment = {"PATH": "/usr/bin:/bin", "USER": "operator", "TZ": "UTC"}
     environment["HALE_DISCOVER"] = "false"
+    environment["HALE_TERMINALS"] = "false"
     options = {"cwd": directory, "env": environment, "stdin": subprocess.DEVNULL}
     if os.geteuid() == 0:
         options |= {"user": NOBODY, "group": NOBODY, "extra_groups": []}

@@ -13,9 +13,9 @@ mod proposal;
 mod recovery;
 mod rehearsal;
 mod renewal;
+mod resumption;
 mod routing;
 mod shared;
-mod spared;
 mod succession;
 
 use crate::config::ExecutorConfig;
@@ -172,8 +172,8 @@ pub enum Message {
     IsPending(ApprovalId, RpcReplyPort<bool>),
     /// Internal: the units that this request would start are running.
     Unneeded(ApprovalId),
-    /// Internal: the downstream that made this request necessary is no longer at fault.
-    ResumeSpared(ApprovalId, Box<Incident>),
+    /// Internal: the reason that made this request necessary has passed.
+    Resume(ApprovalId, Box<Incident>),
     /// Internal: a queued run may be able to start.
     StartWaiting,
 }
@@ -266,7 +266,7 @@ impl Actor for Executor {
             }
             Message::StartWaiting => state.start_waiting(&myself),
             Message::Unneeded(id) => state.withdraw_unneeded(&id),
-            Message::ResumeSpared(id, incident) => state.resume_spared(&myself, &id, incident),
+            Message::Resume(id, incident) => state.resume(&myself, &id, incident),
             Message::ApprovalChanged(approval) => {
                 state.dispatch(&myself, Deferred::Answered(approval)).await;
             }

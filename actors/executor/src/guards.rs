@@ -21,6 +21,7 @@ pub(crate) use disruption::UNREADABLE;
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
 pub(crate) use known_good::{is_start_hazard, replace_start_hazards, start_warnings};
 pub use restore::{AUTO_REVERT, AutoRevert};
+pub(crate) use restore::{REST, Rest};
 pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;
 

@@ -21,6 +21,7 @@ pub mod risks;
 pub mod role;
 mod running;
 mod scan;
+pub(crate) mod settings;
 mod snapshot;
 mod sources;
 mod store;
@@ -30,7 +31,7 @@ pub mod tree;
 mod versions;
 mod watch;
 
-pub(crate) use layout::{is_code, is_shared};
+pub(crate) use layout::{is_code, is_key, is_settings, is_shared};
 pub use mask::Mask;
 pub use profile::{Peers, Profile, Profiler};
 pub use recorder::{Recorder, Verdict};

@@ -120,7 +120,7 @@ impl Managed {
 }
 
 /// Returns whether an exit has outlasted the moment at which a manager restarts a program. Supervisor
-/// does not report `autorestart`, so only this shows that it was told to leave the program down.
+/// does not report `autorestart`, so only this shows that it is configured to leave the program down.
 pub async fn stays_down<F>(has_exited: impl Fn() -> F) -> Result<bool, ReadError>
 where
     F: Future<Output = Result<bool, ReadError>>,

@@ -92,7 +92,7 @@ fn tell(mut sessions: Vec<Session>, notice: &Notice, active_since: Timestamp) ->
 
     sessions.sort_by_key(|session| Reverse(session.typed_at()));
     sessions.truncate(MAX_RECIPIENTS);
-    let is_told = |session: &&Session| {
+    let is_notified = |session: &&Session| {
         let [first, second] = match session.may_read_logs {
             true => &notice.detailed,
             false => &notice.public,
@@ -104,7 +104,7 @@ fn tell(mut sessions: Vec<Session>, notice: &Notice, active_since: Timestamp) ->
             .inspect_err(|error| tracing::debug!("failed to write to a terminal: {error}"))
             .is_ok()
     };
-    sessions.iter().filter(is_told).count()
+    sessions.iter().filter(is_notified).count()
 }
 
 /// Returns text as one line of printable ASCII. A terminal's encoding is unknown, and in an 8-bit

@@ -1,10 +1,10 @@
 //! Reads the schemas of the SQL servers that a service uses, through the node on each server's host.
 
 use super::Context;
-use hale_host::known_good::data::{self, READ_TIMEOUT, Schema, Schemas, Servers};
-use hale_model::map::{ServiceRef, Target};
+use hale_host::known_good::data::{self, READ_TIMEOUT, Schema, Servers, Stores};
+use hale_model::map::ServiceRef;
 use hale_model::port::port;
-use hale_model::products::{self, roles};
+use hale_model::products::{self, Product, roles};
 use hale_model::{NodeId, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +34,18 @@ fn looks_like_sql(address: &str) -> bool {
     )
 }
 
+/// A store can have any name and port, so every server counts that is not known to be something else.
+fn may_be_a_store(address: &str, service: Option<&str>) -> bool {
+    let is_backend = |name: &str| products::of_service(name).is_some_and(Product::is_backend);
+    if service.is_some_and(is_backend) {
+        return true;
+    }
+    match hale_host::address::split(address) {
+        Some((_, port)) => roles::may_hold_data(port),
+        None => service.map_or_else(|| is_backend(address), |name| !roles::is_system_unit(name)),
+    }
+}
+
 impl Context {
     pub(super) fn connect_schemas(self: &Arc<Self>) {
         let (map, context) = (Arc::downgrade(&self.map), Arc::downgrade(self));
@@ -51,39 +63,48 @@ impl Context {
                     .into_iter()
                     .filter_map(|address| Some((address, context.upgrade()?)))
                 {
-                    tasks.spawn(async move { Box::pin(context.schema_behind(address)).await });
+                    tasks.spawn(async move { Box::pin(context.store_behind(address)).await });
                 }
                 async {
-                    tasks
-                        .join_all()
-                        .await
-                        .into_iter()
-                        .flatten()
-                        .collect::<Schemas>()
+                    let mut all = Stores::default();
+                    for found in tasks.join_all().await {
+                        all.schemas.extend(found.schemas);
+                        all.others.extend(found.others);
+                    }
+                    all
                 }
             }),
         });
     }
 
-    async fn schema_behind(
-        &self,
-        address: String,
-    ) -> Option<(String, Result<Schema, data::Unreadable>)> {
-        if let Target::Service(server) = self.map.resolve(&address).await {
-            match self.ask_schema(&server).await {
-                Some(Some(schema)) => return Some((server.to_string(), schema)),
+    async fn store_behind(&self, address: String) -> Stores {
+        let sql = |name: String, schema| Stores {
+            schemas: [(name, schema)].into(),
+            ..Stores::default()
+        };
+
+        let target = self.map.resolve(&address).await;
+        let server = target.service();
+        if let Some(server) = server {
+            match self.ask_schema(server).await {
+                Some(Some(schema)) => return sql(server.to_string(), schema),
                 None if looks_like_sql(&address) || looks_like_sql(server.service.as_str()) => {
-                    return Some((server.to_string(), Err("its node did not respond".into())));
+                    return sql(server.to_string(), Err("its node did not respond".into()));
                 }
                 _ => {}
             }
         }
-        looks_like_sql(&address).then(|| {
-            (
-                format!("the database at {address}"),
-                Err("no node watches a server there".into()),
-            )
-        })
+        if looks_like_sql(&address) {
+            let why = "no node watches a server there";
+            return sql(format!("the database at {address}"), Err(why.into()));
+        }
+
+        let is_store = may_be_a_store(&address, server.map(|server| server.service.as_str()));
+        let name = server.map_or_else(|| format!("the server at {address}"), ToString::to_string);
+        Stores {
+            others: is_store.then_some(name).into_iter().collect(),
+            ..Stores::default()
+        }
     }
 
     async fn ask_schema(&self, server: &ServiceRef) -> Option<Response> {
@@ -122,5 +143,25 @@ impl Context {
         self.read_stale(|ledger| ledger.environment(from) == Some(&config.node.environment))
             .then_some(())?;
         serde_json::to_vec(&self.local_schema(&request.schema_of).await).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_server_may_be_a_store_unless_it_is_known_as_something_else() {
+        for (address, service, expected) in [
+            ("127.0.0.1:6379", None, true),
+            ("10.0.0.7:7311", Some("ledger"), true),
+            ("10.0.0.7:8080", Some("redis"), true),
+            ("/run/jobs/socket", Some("jobs"), true),
+            ("pay.example.com:443", None, false),
+            ("127.0.0.1:4317", Some("collector"), false),
+            ("/run/systemd/journal/stdout", None, false),
+        ] {
+            assert_eq!(may_be_a_store(address, service), expected, "{address}");
+        }
     }
 }

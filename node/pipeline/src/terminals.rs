@@ -26,7 +26,7 @@ const MAX_NOTICES_PER_PERIOD: usize = 12;
 /// The rest is kept for runs, so that many failing services cannot make Hale act unannounced.
 const MAX_OTHER_NOTICES_PER_PERIOD: usize = 8;
 
-/// What the terminals have been told.
+/// The notices that the terminals have received.
 #[derive(Default)]
 pub(super) struct Announcements {
     /// The plans that were announced for each incident.

@@ -1,4 +1,4 @@
-//! The state of each tracked incident, for those who are told before anything is due.
+//! The state of each tracked incident, for notices that precede a page.
 
 use super::Pager;
 use hale_model::Incident;

@@ -50,7 +50,7 @@ impl State {
     }
 
     pub(super) fn submit_request(&mut self, myself: &ActorRef<Message>, request: Asked) {
-        self.watch_spared(myself, &request);
+        self.watch_passing_gate(myself, &request);
         self.watch_units(myself, &request);
         self.pending_approvals
             .insert(request.approval.id.clone(), request.clone());

@@ -5,7 +5,7 @@ use super::shared::{Shared, wall};
 use super::{Message, State};
 use crate::actions::Stop;
 use crate::actions::targets::NewMatches;
-use crate::guards::{Permit, WITHDRAWAL};
+use crate::guards::{Permit, REST, WITHDRAWAL};
 use crate::journal::{Intent, without_run};
 use crate::plan;
 use crate::run::Verdict;
@@ -429,6 +429,12 @@ async fn foresee_gates(
     if let Some(gate) = guards.foreseen_downstream().await {
         decision.gates.retain(|known| known.name != gate.name);
         decision.require_approval(gate);
+    }
+
+    // That gate promises a run without approval, which any other one prevents.
+    let mut failed = decision.gates.iter().filter(|gate| !gate.passed);
+    if failed.any(|gate| gate.name != REST) {
+        decision.gates.retain(|gate| gate.name != REST);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Which restores need approval, whichever playbook has the step. `docs/restores.md` has the table.
 
 use super::{Guards, Permit, Reading, Verdict, gate, withdrawal_gate};
-use hale_host::facts::restore::{Answer, Question, Row};
+use hale_host::facts::restore::{Question, Row};
 use hale_model::Gate;
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::steps::Subject;
@@ -10,15 +10,25 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 /// The setting with which a service allows unattended reverts.
 pub const AUTO_REVERT: &str = "auto_revert";
-/// The gate of files that have not rested yet.
-const REST: &str = "restore_rest";
-/// How long a restore waits for a deploy or an editor to finish. The page must not be late.
+/// The gate of a restore that only waits for the author of the change.
+pub(crate) const REST: &str = "restore_rest";
+/// How long a restore waits for a deploy or an editor to finish before it requests approval.
 const MAX_REST_WAIT: Duration = Duration::from_secs(35);
+/// The same if the end of the wait is known. A later restore would not prevent the page.
+const MAX_TIMED_WAIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The rows that `auto_revert = true` waives.
+const WAIVED: [Question; 4] = [
+    Question::Failure,
+    Question::Scope,
+    Question::Data,
+    Question::OtherData,
+];
 
 /// A value of [`AUTO_REVERT`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -28,7 +38,7 @@ pub enum AutoRevert {
     Never,
     /// `"measured"`: a restore runs if every measurement is clear.
     Measured,
-    /// `true`: the same, without those of loss and of data.
+    /// `true`: the same, without those of failure, scope and data.
     Always,
 }
 
@@ -45,6 +55,18 @@ impl TryFrom<Value> for AutoRevert {
     }
 }
 
+/// Whether a restore waits for the author of the change.
+pub(crate) enum Rest {
+    /// It may run unattended.
+    Over,
+    /// It waits for at least this time.
+    Pending(Duration),
+    /// It needs approval for another reason, although the change has rested.
+    Futile,
+    /// There is none, or an objection may still pass.
+    Unclear,
+}
+
 impl Guards<'_> {
     /// Returns why the playbook's restore needs approval, given the results of its checks.
     pub(crate) fn foreseen_restore(&self, permit: Permit) -> Option<Gate> {
@@ -59,36 +81,50 @@ impl Guards<'_> {
         if !self.is_unattended() || !self.playbook.steps.iter().any(restores) {
             return;
         }
-        let (plan, deadline) = (&self.intent.plan, Instant::now() + MAX_REST_WAIT);
-        let permit = (self.ports.permit)((plan.playbook.clone(), plan.service.clone())).await;
+
         // Between two crashes, a service can look as if it were starting.
+        let began = Instant::now();
         let mut chances = 3;
-        while chances > 0 && Instant::now() < deadline && !self.stop.is_requested() {
-            let facts = crate::facts::about(self.env, &self.tools.clients);
-            let mut restore = facts
-                .restore()
-                .await
-                .ok()
-                .flatten()
-                .cloned()
-                .unwrap_or_default();
-            let rest = Duration::from_millis(std::mem::take(&mut restore.rest_ms));
-            let is_busy = restore
-                .safety
-                .extract_if(.., |row| row.question == Question::Work)
-                .any(|row| row.answer != Answer::Clear);
-            let is_wanted = !restore.actions.is_empty()
-                && objection(&json!(restore), &restore.version, permit).is_none();
-            if !restore.actions.is_empty() && rest.is_zero() && !(is_wanted && is_busy) {
-                return;
+        while chances > 0 && !self.stop.is_requested() {
+            let delay = match Box::pin(self.rest()).await {
+                Rest::Over | Rest::Futile => return,
+                Rest::Unclear => {
+                    chances -= 1;
+                    POLL_INTERVAL
+                }
+                Rest::Pending(left)
+                    if began.elapsed() + left <= MAX_TIMED_WAIT && !left.is_zero() =>
+                {
+                    left
+                }
+                Rest::Pending(_) if began.elapsed() >= MAX_REST_WAIT => return,
+                Rest::Pending(left) => left.clamp(POLL_INTERVAL, 5 * POLL_INTERVAL),
+            };
+
+            let due = Instant::now() + delay;
+            while Instant::now() < due && !self.stop.is_requested() {
+                sleep_until(due.min(Instant::now() + POLL_INTERVAL)).await;
             }
-            chances -= i32::from(!is_wanted);
-            sleep(if is_wanted {
-                rest.max(POLL_INTERVAL)
-            } else {
-                POLL_INTERVAL
-            })
-            .await;
+        }
+    }
+
+    /// Measures whether the service's restore waits for the author of the change.
+    pub(crate) async fn rest(&self) -> Rest {
+        let plan = &self.intent.plan;
+        let permit = (self.ports.permit)((plan.playbook.clone(), plan.service.clone())).await;
+        let facts = crate::facts::about(self.env, &self.tools.clients);
+        let restore = facts.restore().await.ok().flatten();
+        let Some(restore) = restore.filter(|restore| !restore.actions.is_empty()) else {
+            return Rest::Unclear;
+        };
+
+        match objection(&json!(restore), &restore.version, permit) {
+            None => Rest::Over,
+            Some(gate) if gate.name == REST => {
+                Rest::Pending(Duration::from_millis(restore.rest_ms))
+            }
+            Some(_) if restore.rest_ms == 0 => Rest::Futile,
+            Some(_) => Rest::Unclear,
         }
     }
 
@@ -186,36 +222,36 @@ fn objection(fact: &Value, version: &str, permit: Permit) -> Option<Gate> {
     let Some(rows) = rows else {
         return Some(hazard_gate("nothing ties these changes to the fault"));
     };
+
     // An owner, a mode, a directory, or an edit that the product's own test rejects.
     let is_allowed_change = permit.is_trusted && fact["needs_auto_revert"] == false;
-    let (is_forced, withdrawal) = (
-        permit.auto_revert == Some(AutoRevert::Always),
-        fact["withdrawal"].as_str(),
-    );
+    let is_forced = permit.auto_revert == Some(AutoRevert::Always);
+    let withdrawal = fact["withdrawal"].as_str();
     let counts = |row: &Row| match row.question {
-        Question::Loss => !is_forced && !is_allowed_change,
-        Question::Data | Question::OtherData => !is_forced,
+        _ if is_forced && WAIVED.contains(&row.question) => false,
+        Question::Failure => !is_allowed_change,
         Question::Access => {
             fact["hazard"].is_string() || !is_allowed_change && withdrawal.is_none()
         }
-        Question::Cause | Question::Work | Question::Undo => true,
+        _ => true,
     };
-    let is_waivable = rows
-        .iter()
-        .filter(|row| counts(row) && !row.reasons.is_empty())
-        .all(|row| {
-            matches!(
-                row.question,
-                Question::Loss | Question::Data | Question::OtherData
-            )
-        });
-    let mut reasons = Vec::from_iter(rows.into_iter().filter(counts).flat_map(|row| row.reasons));
+    let objecting = rows
+        .into_iter()
+        .filter(|row| counts(row) && !row.reasons.is_empty());
+    let (waiting, lasting): (Vec<_>, Vec<_>) =
+        objecting.partition(|row| row.question == Question::Rest);
+    let waiting = Vec::from_iter(waiting.into_iter().flat_map(|row| row.reasons));
+
     let withdrawal = withdrawal
         .filter(|_| !permit.may_reverse)
         .map(str::to_owned);
-    if !reasons.is_empty() {
-        let is_waivable = is_waivable && withdrawal.is_none();
+    if !lasting.is_empty() {
+        let is_waivable =
+            withdrawal.is_none() && lasting.iter().all(|row| WAIVED.contains(&row.question));
+        let mut reasons = Vec::from_iter(lasting.into_iter().flat_map(|row| row.reasons));
         reasons.extend(withdrawal.filter(|act| !reasons.contains(act)));
+        reasons.extend(waiting);
+
         let mut gate = hazard_gate(&reasons.join("; "));
         if is_waivable {
             gate.flip += &format!("; `{}` waives this", hale_model::history::FORCED_REVERT);
@@ -227,28 +263,30 @@ fn objection(fact: &Value, version: &str, permit: Permit) -> Option<Gate> {
             ..withdrawal_gate(act)
         });
     }
+
     let why = match permit.auto_revert {
         Some(AutoRevert::Never) => "`auto_revert` is false",
         None if !is_allowed_change => {
             "`auto_revert` is not set, and an upgrade does not turn it on"
         }
-        _ => {
-            return (fact["rest_ms"] != 0).then(|| {
-                gate(
-                    REST,
-                    "its files changed less than 15 s ago".into(),
-                    "files that have rested",
-                    "time",
-                )
-            });
-        }
+        _ => return (!waiting.is_empty() || fact["rest_ms"] != 0).then(|| rest_gate(&waiting)),
     };
+    let reasons = Vec::from_iter([why.to_owned()].into_iter().chain(waiting));
     Some(gate(
         AUTO_REVERT,
-        why.into(),
+        reasons.join("; "),
         "a setting that allows restores",
         "`auto_revert = \"measured\"` for the service, or in `[decision]`",
     ))
+}
+
+fn rest_gate(reasons: &[String]) -> Gate {
+    let why = match reasons {
+        [] => "its files changed less than 15 s ago".into(),
+        _ => reasons.join("; "),
+    };
+    let why = format!("{why}; unless denied, it runs by itself once the change has rested");
+    gate(REST, why, "a change whose author is done", "time")
 }
 
 #[cfg(test)]
@@ -280,29 +318,34 @@ mod tests {
     }
 
     #[test]
-    fn true_waives_only_the_rows_on_loss_and_data() {
-        for (at, question) in [
-            "loss",
-            "data",
-            "other_data",
-            "cause",
-            "access",
-            "work",
-            "undo",
-        ]
-        .iter()
-        .enumerate()
-        {
+    fn true_waives_only_the_rows_on_failure_scope_and_data() {
+        for (question, measured, forced) in [
+            ("loss", "restore", ""),
+            ("scope", "restore", ""),
+            ("data", "restore", ""),
+            ("other_data", "restore", ""),
+            ("cause", "restore", "restore"),
+            ("access", "restore", "restore"),
+            ("undo", "restore", "restore"),
+            ("work", REST, REST),
+        ] {
             for answer in ["objects", "unknown"] {
                 let fact = json!({"safety": [{"question": question, "answer": answer, "reasons": ["why"]}]});
-                assert_eq!(gate_of(&fact, Some(Measured), true, true), "restore");
-                assert_eq!(
-                    gate_of(&fact, Some(Always), true, true).is_empty(),
-                    at < 3,
-                    "{question}"
-                );
+                assert_eq!(gate_of(&fact, Some(Measured), true, true), measured);
+                assert_eq!(gate_of(&fact, Some(Always), true, true), forced);
             }
         }
+    }
+
+    #[test]
+    fn a_restore_waits_only_if_nothing_else_objects() {
+        let row = |question| json!({"question": question, "answer": "objects", "reasons": ["why"]});
+        let waiting = json!({"safety": [row("work")]});
+        assert_eq!(gate_of(&waiting, Some(Never), true, true), AUTO_REVERT);
+
+        // The mode `auto` does not know better what an edit was meant to do.
+        let wide = json!({"needs_auto_revert": false, "safety": [row("work"), row("scope")]});
+        assert_eq!(gate_of(&wide, Some(Measured), true, true), "restore");
     }
 
     #[test]

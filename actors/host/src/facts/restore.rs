@@ -1,9 +1,15 @@
 //! `facts.restore`: the changes that are tied to the service's fault, and how to undo them.
 
+mod data;
+mod deploys;
+mod failure;
 mod fault;
-mod measure;
+mod loader;
 mod plan;
+mod rest;
+mod rollback;
 mod safety;
+mod scope;
 mod suspects;
 
 pub(crate) use safety::Safety;
@@ -34,7 +40,7 @@ pub struct Restore {
     pub fails_test: bool,
     /// The [measurements](restores.md#when-a-restore-runs-unattended) that decide whether it needs approval.
     pub safety: Vec<Row>,
-    /// The time until the files have rested for 15 s.
+    /// The time until the change has [rested](restores.md#rest), and no one has typed for 2 min.
     pub rest_ms: u64,
     /// Whether it creates and starts the service's container again.
     pub replaces_container: bool,
@@ -90,27 +96,34 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
     }
     let mask = known_good::mask(facts).await;
     let reverts = Box::pin(ways(facts, &service, &changes)).await?;
-    let owned = (reverts.clone(), store.clone());
-    let suspects =
-        blocking(move || suspects::all(changes, &owned.0, &snapshots, &owned.1)).await??;
+    let owned = (reverts.clone(), snapshots.clone(), store.clone());
+    let suspects = blocking(move || suspects::all(changes, &owned.0, &owned.1, &owned.2)).await??;
     let ties = blame::ties(&suspects, &fault);
     let is_release = reverts
         .iter()
         .zip(&ties)
         .any(|(ways, tie)| tie.is_some() && ways.iter().any(Revert::is_release));
-    let schemas = match is_release && latest.role.is_none() {
-        true => Some(Box::pin(latest.read_schemas(&store, &service)).await?),
+    let stores = match is_release && latest.role.is_none() {
+        true => Some(Box::pin(latest.read_stores(&store, &service)).await?),
         false => None,
     };
+
+    let tied = suspects.iter().zip(&ties).filter(|(_, tie)| tie.is_some());
+    let tied = Vec::from_iter(tied.map(|(suspect, _)| &suspect.change));
+    let loader = Box::pin(loader::measure(facts, &latest, &tied, &fault)).await;
+    let terminals = facts.clients.terminals;
     blocking(move || {
         let planner = Planner {
             rejections: store.rejections(&service),
             store: &store,
             service: &service,
             latest: &latest,
+            earlier: snapshots.get(1..).unwrap_or_default(),
             fault: &fault,
+            terminals: &terminals,
             mask: &mask,
-            schemas,
+            loader,
+            stores,
         };
         let restore = planner.plan(&suspects, ties, &reverts);
         Ok(Some(restore).filter(|restore| !restore.tied.is_empty()))

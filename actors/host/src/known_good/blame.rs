@@ -9,6 +9,7 @@ mod mention;
 mod tests;
 
 pub(crate) use edit::Edit;
+pub(crate) use mention::contains_path;
 
 use super::layout;
 use super::revert::is_private_key;
@@ -57,10 +58,20 @@ pub(crate) struct Fault {
     pub(crate) has_failing_client: bool,
     /// When its process started, unless that is a proxy's, which applies every setting in a reload.
     pub(crate) started_at: Option<Timestamp>,
-    /// Whether it runs without logging an error, and does not report an internal one.
-    pub(crate) is_quiet: bool,
-    /// When its last good process ended.
-    pub(crate) left_at: Option<Timestamp>,
+    /// Whether its check gets no response at all.
+    pub(crate) is_silent: bool,
+    /// The HTTP status with which it fails.
+    pub(crate) status: Option<u16>,
+    /// Whether Hale has seen that a process of the new version has ended.
+    pub(crate) has_exited: bool,
+    /// Whether the process with which it last worked still runs.
+    pub(crate) has_good_process: bool,
+    /// Whether its last run was ended from outside: by a timeout or a kill.
+    pub(crate) was_interrupted: bool,
+    /// Whether its manager keeps starting it, and it exits without an error.
+    pub(crate) has_finished: bool,
+    /// Whether Hale has already run a playbook for this fault.
+    pub(crate) was_treated: bool,
     /// The failed unit of its supervisor.
     pub(crate) manager_unit: Option<String>,
     /// Whether it crashed or hung once, so that a restart is the first thing to try.
@@ -75,8 +86,6 @@ pub(crate) struct Fault {
     pub(crate) peer: Option<String>,
     /// When the incident began.
     pub(crate) began_at: Option<Timestamp>,
-    /// When its last healthy run ended, if that was a crash and not a stop.
-    pub(crate) crashed_at: Option<Timestamp>,
     /// Its error messages, newest first.
     pub(crate) errors: Vec<(Timestamp, String)>,
     /// The stack frames of those errors.
@@ -263,21 +272,17 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
     let is_late = fault
         .began_at
         .is_some_and(|at| change.at.since(at) > DEPLOY_PERIOD);
-    let crashed_first = change.part != Part::Release && fault.crashed_at > Some(change.at);
     let error = suspect.errors(fault).next().unwrap_or(&fault.summary);
     let tie = Tie::new(format!(
         "it has failed ever since it loaded this change: {error}"
     ));
     Some(
-        tie.doubted_if(
-            is_late || crashed_first,
-            "it first failed before it loaded the change",
-        )
-        .doubted_if(
-            !is_one_deploy,
-            "the error does not show which change is the cause",
-        )
-        .doubted_if(is_indirect, "the error may have another cause"),
+        tie.doubted_if(is_late, "it first failed before it loaded the change")
+            .doubted_if(
+                !is_one_deploy,
+                "the error does not show which change is the cause",
+            )
+            .doubted_if(is_indirect, "the error may have another cause"),
     )
 }
 
@@ -375,7 +380,7 @@ impl Suspect {
         )
     }
 
-    fn is_cosmetic(&self) -> bool {
+    pub(crate) fn is_cosmetic(&self) -> bool {
         self.change.kind == Kind::Modified && self.edit.iter().any(|edit| edit.is_cosmetic)
     }
 
@@ -384,7 +389,7 @@ impl Suspect {
     }
 
     /// Returns the errors since the change. The time of a removal or of new permissions is inexact.
-    fn errors<'a>(&self, fault: &'a Fault) -> impl Iterator<Item = &'a str> + use<'a> {
+    pub(crate) fn errors<'a>(&self, fault: &'a Fault) -> impl Iterator<Item = &'a str> + use<'a> {
         let is_dated = self.is_content() && self.change.kind != Kind::Removed;
         let since = is_dated.then(|| self.change.at.minus(DATING_ERROR));
         let errors = fault
@@ -392,6 +397,23 @@ impl Suspect {
             .iter()
             .filter(move |(at, _)| Some(*at) >= since);
         errors.map(|(_, text)| text.as_str())
+    }
+
+    /// Returns whether an error or a stack frame points to the change, as opposed to its timing.
+    pub(crate) fn is_named_in(&self, fault: &Fault) -> bool {
+        let is_code = self.change.part == Part::Release;
+        let names = |line: &str| match self.change.part {
+            Part::Permissions | Part::Directory => {
+                mention::of_place(self, line) || mention::of_some_place(self, line)
+            }
+            _ => {
+                mention::of_content(self, line)
+                    || is_code && Meaning::NoModuleOrDevice.matches(line)
+            }
+        };
+        let mut frames = fault.frames.iter();
+        self.errors(fault).any(names)
+            || is_code && frames.any(|frame| mention::of_path(self, frame))
     }
 
     /// Returns whether a change of this kind can lead to this kind of failure.

@@ -350,7 +350,7 @@ impl Comparison<'_> {
                             || matches!(change.part, Part::Definition | Part::Configuration))
                 })
             };
-            if delta.steps.iter().all(is_listed) {
+            if delta.steps.iter().all(is_listed) && delta.context.kept.is_empty() {
                 // A program that was put back has a new inode.
                 self.found.retain(|(path, change)| {
                     let is_uncopied = self

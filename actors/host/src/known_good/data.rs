@@ -3,7 +3,15 @@
 pub(super) mod files;
 mod mysql;
 mod postgres;
+mod schema;
 pub(super) mod sqlite;
+mod stores;
+#[cfg(test)]
+mod tests;
+
+pub use schema::Schema;
+pub use stores::Stores;
+pub(super) use stores::{is_store_client, names_a_store};
 
 use super::scan::Scan;
 use super::{Snapshot, Store, layout};
@@ -19,12 +27,7 @@ use std::time::Duration;
 
 /// The time for reading all schemas of one server.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(4);
-/// The limit for the tables and migrations of one server.
-const MAX_ITEMS: usize = 10_000;
 const MAX_ADDRESSES: usize = 8;
-/// The columns that name a migration.
-const NAME_COLUMNS: &str =
-    "name migration migration_name migrationid script filename version version_num version_id";
 const DRIVERS: &str = "psycopg psycopg2 pg8000 asyncpg pymysql MySQLdb aiomysql pg mysql2 pyodbc pymssql mssql oracledb";
 
 /// The tables in which migration tools record their work.
@@ -56,69 +59,8 @@ impl<T: Into<String>> From<T> for Unreadable {
 pub struct Servers {
     /// Returns the addresses that a service has been seen to use.
     pub addresses: Port<ServiceName, BTreeSet<String>>,
-    /// Reads those of the addresses that are SQL servers.
-    pub read: Port<BTreeSet<String>, Schemas>,
-}
-
-/// The structure of a server's databases. It holds names and digests, and no data.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Schema {
-    /// The digest of each table's definition.
-    tables: BTreeMap<String, String>,
-    /// The name of each migration, by the digest of its row.
-    migrations: BTreeMap<String, String>,
-}
-
-impl Schema {
-    fn has_room(&self) -> Result<(), Unreadable> {
-        (self.tables.len() + self.migrations.len() < MAX_ITEMS)
-            .then_some(())
-            .ok_or_else(|| "it has more than 10,000 tables and migrations".into())
-    }
-
-    fn add_table(&mut self, name: &str, definition: &str) -> Result<(), Unreadable> {
-        self.tables.insert(
-            format!("{name:.150}"),
-            Digest::of(definition.as_bytes()).short(),
-        );
-        self.has_room()
-    }
-
-    fn add_migration(&mut self, table: &str, row: &[(&str, String)]) -> Result<(), Unreadable> {
-        let value = |wanted: &str| {
-            row.iter().find(|(column, value)| {
-                column.eq_ignore_ascii_case(wanted) && value.contains(char::is_numeric)
-            })
-        };
-        let name = match NAME_COLUMNS.split(' ').find_map(value) {
-            Some((_, name)) => format!("the migration {name:.80}"),
-            None => format!("a migration in {table:.150}"),
-        };
-        self.migrations.insert(
-            Digest::of(format!("{table}{row:?}").as_bytes()).short(),
-            name,
-        );
-        self.has_room()
-    }
-
-    /// Describes the most telling difference from an earlier schema.
-    pub(crate) fn change_since(&self, old: &Self) -> Option<String> {
-        let only = |a: &Self, b: &Self| {
-            a.migrations
-                .iter()
-                .filter(|(row, _)| !b.migrations.contains_key(*row))
-                .map(|(_, name)| name.clone())
-                .max()
-        };
-        let table = self
-            .tables
-            .keys()
-            .chain(old.tables.keys())
-            .find(|name| self.tables.get(*name) != old.tables.get(*name));
-        (only(self, old).map(|name| format!("{name} has run")))
-            .or(only(old, self).map(|name| format!("{name} was reversed")))
-            .or(table.map(|name| format!("a migration has changed the schema of {name}")))
-    }
+    /// Reads those of the addresses that are SQL servers, and names the other stores.
+    pub read: Port<BTreeSet<String>, Stores>,
 }
 
 /// Returns the schema of a service that is a PostgreSQL or MySQL server.
@@ -149,6 +91,8 @@ pub struct Databases {
     pub(super) named: BTreeSet<String>,
     /// What shows that it uses an SQL server.
     pub(super) sign: Option<String>,
+    /// The settings that refer to another kind of store.
+    pub(crate) store_sign: Option<String>,
     /// The object that holds each schema, as it was when the release was first seen to work.
     pub(super) schemas: BTreeMap<String, Digest>,
 }
@@ -168,6 +112,9 @@ impl Databases {
         for (place, text) in
             files.chain(environment.map(|all| ("its environment".into(), all.join("\n"))))
         {
+            if found.store_sign.is_none() && names_a_store(&text) {
+                found.store_sign = Some(place.clone());
+            }
             let lines = text
                 .lines()
                 .filter(|line| !line.trim_start().starts_with(['#', ';']));
@@ -227,15 +174,16 @@ impl Snapshot {
     }
 
     /// Reads the current schemas of the service's servers and SQLite files.
-    pub(crate) async fn read_schemas(
+    pub(crate) async fn read_stores(
         self: &std::sync::Arc<Self>,
         store: &Store,
         service: &ServiceName,
-    ) -> Result<Schemas, ReadError> {
-        let mut all = match store.servers() {
+    ) -> Result<Stores, ReadError> {
+        let mut stores = match store.servers() {
             Some(servers) => (servers.read)(self.database_addresses(store, service).await).await,
-            None => Schemas::new(),
+            None => Stores::default(),
         };
+        let all = &mut stores.schemas;
         let sign = self
             .databases
             .sign
@@ -252,7 +200,7 @@ impl Snapshot {
         }
         let own = std::sync::Arc::clone(self);
         all.extend(blocking(move || files::schemas(&own)).await?);
-        Ok(all)
+        Ok(stores)
     }
 
     /// Returns what has changed in each database, or why that is unknown. This blocks.
@@ -268,11 +216,10 @@ impl Snapshot {
                 .get(place)
                 .and_then(|digest| store.objects().json::<Schema>(digest).ok());
             let why = match (known, now.get(place)) {
-                (Some(old), Some(Ok(new))) => {
-                    return new
-                        .change_since(&old)
-                        .map(|change| Ok(format!("{change} in {place}")));
-                }
+                (Some(old), Some(Ok(new))) => match new.change_since(&old) {
+                    Some(change) => return Some(Ok(format!("{change} in {place}"))),
+                    None => new.gap_since(&old)?,
+                },
                 (_, Some(Err(why))) => why.0.as_str(),
                 (None, _) => "the snapshot lacks its schema",
                 (_, None) => "Hale no longer finds it",

@@ -75,12 +75,14 @@ pub(crate) fn blaming(path: &Path, old: &str, new: &str, errors: &[&str]) -> Opt
     Some(lines.join("\n"))
 }
 
+/// Returns the number of the line in which an error was found.
+pub(super) fn line_number(error: &str) -> Option<usize> {
+    LINE_NUMBER.groups(error).pop()?.parse().ok()
+}
+
 /// Returns the row near a change whose number an error gives, or else the new row that it cites.
 fn blamed(rows: &[Row<'_>], relevant: &BTreeSet<usize>, error: &str) -> Option<usize> {
-    let number = LINE_NUMBER
-        .groups(error)
-        .pop()
-        .and_then(|n| n.parse::<usize>().ok());
+    let number = line_number(error);
     let mut present = relevant
         .iter()
         .copied()

@@ -71,7 +71,7 @@ pub(super) fn names_settings(name: &str) -> bool {
 
 /// Returns whether a file is configuration wherever it is. Formats that also hold data or code
 /// need a name that shows it.
-pub(super) fn is_settings(path: &Path) -> bool {
+pub(crate) fn is_settings(path: &Path) -> bool {
     let is_ambiguous = has_extension(path, "json yaml yml xml py js rb php");
     has_extension(path, SETTINGS)
         || is_environment(path)
@@ -98,7 +98,7 @@ pub(crate) fn is_code(path: &Path) -> bool {
     has_extension(path, CODE)
 }
 
-pub(super) fn is_key(path: &Path) -> bool {
+pub(crate) fn is_key(path: &Path) -> bool {
     has_extension(path, KEYS)
 }
 

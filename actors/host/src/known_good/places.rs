@@ -97,6 +97,10 @@ impl Places<'_> {
             if layout::is_shared(&real) {
                 return None;
             }
+            if candidate.purpose.is_none() && self.snapshot.named_directories.len() < MAX_PLACES {
+                let named = candidate.path.clone();
+                self.snapshot.named_directories.insert(named);
+            }
             self.insert(&found, purpose);
             self.add_contents(&found, purpose);
             self.add_ancestors(&found);

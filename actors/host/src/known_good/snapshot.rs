@@ -36,6 +36,8 @@ pub struct Snapshot {
     pub worker: Option<u32>,
     /// What it writes, and the directories on the way to what it reads.
     pub places: BTreeMap<PathBuf, Place>,
+    /// The directories that its configuration names, as written. A server may publish their files.
+    pub named_directories: BTreeSet<PathBuf>,
     /// The files whose content is not kept.
     pub skipped: Vec<Skipped>,
     /// The addresses on which it listens.
@@ -103,6 +105,18 @@ impl Snapshot {
         all.into_iter()
     }
 
+    /// Returns the ID of its container's image.
+    pub(super) fn image_id(&self) -> Option<&str> {
+        super::versions::image_id(self.image.as_ref()?)
+    }
+
+    /// Returns the settings of its container, if that had the image with this ID.
+    pub fn container_with(&self, image: &str) -> Option<&crate::container::Definition> {
+        self.container
+            .as_ref()
+            .filter(|_| self.image_id() == Some(image))
+    }
+
     /// Returns whether a change of this path is in force at once, without a start or a reload.
     pub(crate) fn is_live(&self, path: &Path) -> bool {
         let mut live = self.trees.iter().filter(|(_, tree)| tree.is_live);
@@ -111,6 +125,15 @@ impl Snapshot {
                 || layout::is_read_per_request(path)
                 || tree.links.iter().any(|link| link == path)
         })
+    }
+
+    /// Returns whether a file in a code tree is configuration.
+    pub(crate) fn holds_settings(&self, path: &Path) -> bool {
+        let file = self.files.get(path);
+        layout::is_settings(path)
+            || layout::is_key(path)
+            || layout::has_extension(path, "yaml yml htaccess htpasswd")
+            || file.is_some_and(|file| file.part != Part::Release)
     }
 
     /// Returns the links on the way to a recorded path.
@@ -144,7 +167,11 @@ impl Snapshot {
                     .is_some_and(|new| new.deployed_at == old.deployed_at)
             })
             && self.image == earlier.image
-            && (self.container == earlier.container || earlier.container.is_none())
+            && earlier.container.as_ref().is_none_or(|old| {
+                self.container
+                    .as_ref()
+                    .is_some_and(|new| new.changes_since(old).is_empty())
+            })
             && (size(self) == size(earlier) || self.taken_at == earlier.taken_at)
     }
 }
@@ -278,6 +305,9 @@ pub struct Habits {
     /// The time from a start until the checks pass. If Hale saw no start, it is the age of the
     /// process when Hale first saw it healthy, which is an upper bound.
     pub start_ms: Option<u64>,
+    /// The longest start whose end Hale has seen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_start_ms: Option<u64>,
     /// The response time of its health check.
     pub response_ms: Option<u64>,
 }

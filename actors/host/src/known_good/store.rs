@@ -62,8 +62,6 @@ struct Entry {
     mask: Arc<mask::Cache>,
     failed_fix_at: Option<Timestamp>,
     has_failing_client: bool,
-    /// When the last good process ended.
-    left_at: Option<Timestamp>,
 }
 
 impl Entry {
@@ -141,22 +139,6 @@ impl Store {
 
     pub(crate) fn has_failing_client(&self, service: &ServiceName) -> bool {
         self.read(service, |entry| entry.has_failing_client) == Some(true)
-    }
-
-    /// Returns the earliest end of a run since the snapshot. A crash loop soon pushes it out of a unit's history.
-    pub(crate) fn left_at(
-        &self,
-        service: &ServiceName,
-        known: &Snapshot,
-        ends: impl Iterator<Item = Timestamp>,
-    ) -> Option<Timestamp> {
-        self.update(service, |entry| {
-            entry.left_at = ends
-                .chain(entry.left_at)
-                .filter(|at| *at > known.started_at.max(known.taken_at))
-                .min();
-            entry.left_at
-        })
     }
 
     fn read<T>(&self, service: &ServiceName, view: impl FnOnce(&Entry) -> T) -> Option<T> {
@@ -326,8 +308,11 @@ impl Store {
             entry.clone()
         });
         let result = disk::save(&directory.join(key(service)), &copy);
+
+        // A restore adds the rejected content some writes before the history refers to it.
+        let saved = &copy.digests() & &copy.contents.keys().copied().collect();
         self.update(service, |entry| match result {
-            Ok(()) => entry.contents.retain(|d, _| !copy.contents.contains_key(d)),
+            Ok(()) => entry.contents.retain(|digest, _| !saved.contains(digest)),
             Err(_) => entry.is_unsaved = true,
         });
         result

@@ -4,18 +4,23 @@
 mod classify;
 mod delta;
 mod describe;
+mod extent;
 pub(super) mod git;
+mod history;
 mod roots;
+mod versions;
 mod walk;
 
 pub(crate) use classify::is_dependency;
 pub use delta::{Delta, Step};
+pub(crate) use extent::{MAX_BURST_GAP, MAX_DEPLOY_PERIOD};
 pub(super) use roots::find as roots;
 
 use super::store::objects::Need;
 use super::watch::Watch;
 use super::{Attributes, Goal, Store, layout};
 use crate::path::{self, Control, Last, Resolved};
+use delta::Place;
 use hale_model::{Digest, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +54,7 @@ pub struct Tree {
     /// Identifies the metadata of all of its files.
     listing: Option<Digest>,
     /// When its code last changed.
-    pub(super) deployed_at: Timestamp,
+    pub(crate) deployed_at: Timestamp,
     /// The name and version of its package.
     pub(super) package: Option<String>,
     /// Why some contents are not stored.
@@ -159,7 +164,7 @@ impl Tree {
             .and_then(|digest| store.objects().json::<Manifest>(&digest).ok());
         let delta = known
             .as_ref()
-            .map(|known| Delta::between(store, self, root, known, &listing));
+            .map(|known| Delta::between(store, self, root, (known, &listing), Place::Same));
         let deployed_at = match &delta {
             Some(delta) => delta.last_at.max(self.deployed_at),
             None => listing.newest_code(),

@@ -46,7 +46,7 @@ fn instance(process: &Value) -> Option<Status> {
     let has_crashed = env["exit_code"].as_i64().is_some_and(|code| code != 0);
     let runs_once = env["autorestart"] == false || env["autorestart"] == "false";
 
-    // With a `restart_delay`, pm2 reports a pending restart even if it was told to make none.
+    // With a `restart_delay`, pm2 reports a pending restart even if restarts are turned off.
     let status = env["status"].as_str()?;
     let is_left_down = matches!(status, "stopped" | "waiting restart" | "errored")
         && (runs_once || has_stop_code(env));

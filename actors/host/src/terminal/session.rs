@@ -37,7 +37,7 @@ pub(super) fn all() -> Result<Vec<Session>, ReadError> {
         return Err(ReadError::Denied(why.into()));
     }
 
-    // A container numbers its terminals by itself, and whoever types in one also types on the host.
+    // A container numbers its terminals by itself, and typing in one also passes a terminal of the host.
     let leaders = processes.iter().filter(|process| {
         process.has_terminal && process.pid == process.session && proc::is_on_host(process.pid)
     });
@@ -136,9 +136,10 @@ impl Session {
         })
     }
 
-    /// Returns whether the terminal's group may write to it, which `mesg n` revokes.
+    /// Returns whether the terminal's group may write to it, which `mesg n` revokes. Debian and
+    /// Ubuntu run that at every login of root, so it shows no wish there.
     pub(super) fn accepts_messages(&self) -> bool {
-        Mode::from_raw_mode(self.device.mode()).contains(Mode::WGRP)
+        self.device.uid() == 0 || Mode::from_raw_mode(self.device.mode()).contains(Mode::WGRP)
     }
 
     /// Writes to the terminal, and fails if that would have to wait.

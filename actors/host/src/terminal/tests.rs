@@ -97,6 +97,7 @@ fn eventually<T>(mut find: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(began.elapsed() < Duration::from_secs(60), "timed out");
+        #[allow(clippy::disallowed_methods, reason = "this test has no runtime")]
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -127,13 +128,14 @@ fn a_notice_reaches_an_active_terminal_as_plain_text_unless_that_refuses_message
     let later = typed_at.plus(Duration::from_secs(600));
     assert_eq!(shell.tell("too late", later), 0);
     shell.set_mode(0o600);
-    assert_eq!(shell.tell("refused", typed_at), 0);
+    let is_root = rustix::process::geteuid().is_root();
+    assert_eq!(shell.session().unwrap().accepts_messages(), is_root);
 
     shell.set_mode(0o620);
     assert_eq!(shell.tell("shop\x1b[2J is\r\x07 down", typed_at), 1);
     let screen = shell.read();
     assert_eq!(screen.last().unwrap(), "shop is down");
-    assert!(!screen.concat().contains("refused") && !screen.concat().contains("too late"));
+    assert!(!screen.concat().contains("too late"));
 }
 
 #[test]

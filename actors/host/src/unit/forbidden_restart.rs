@@ -1,4 +1,4 @@
-//! Detects an exit after which systemd was explicitly told to leave a unit down.
+//! Detects an exit after which systemd was explicitly configured to leave a unit down.
 
 use crate::{Optional, Properties, ReadError, path};
 

@@ -2,9 +2,13 @@
 
 use super::operator::scripts::{EDITORS, language, script_text};
 use super::packages;
+use crate::known_good::{self, Revert, Snapshot};
 use crate::proc::{self, Process};
 use crate::{Optional, ReadError, files, path};
+use hale_model::change::Part;
+use hale_model::products::roles::is_system_unit;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The tools that write an application's files.
@@ -25,21 +29,47 @@ const ANYWHERE: [&str; 8] = [
 ];
 /// An older script or tool is a daemon.
 const MAX_AGE: Duration = Duration::from_secs(1800);
+const MAX_DESCRIPTORS: usize = 256;
 
 fn lists(list: &str, word: &str) -> bool {
     list.split(' ').any(|known| known == word)
 }
 
-/// Describes the work, apart from that of the service's own processes.
+/// The paths that a restore would change.
+pub(crate) struct Site<'a> {
+    all: Vec<&'a Path>,
+    /// Those with code or settings. Other programs have reasons to use a service's logs and data.
+    authored: Vec<&'a Path>,
+}
+
+impl<'a> Site<'a> {
+    /// Collects the paths of reverts, and the `releases` to which their links lead.
+    pub(crate) fn of(reverts: &'a [Revert], releases: impl Iterator<Item = &'a Path>) -> Self {
+        let mut authored = Vec::from_iter(releases);
+        let mut all = authored.clone();
+        for revert in reverts.iter().filter(|revert| revert.path.is_absolute()) {
+            all.push(&revert.path);
+            authored.extend((revert.part <= Part::Configuration).then_some(revert.path.as_path()));
+        }
+        Self { all, authored }
+    }
+}
+
+/// Describes the work, apart from that of the service's `own` processes. `known` is its snapshot.
 pub(crate) fn on(
-    paths: &[&Path],
+    site: &Site<'_>,
     own: &[i32],
-    unit: Option<&str>,
+    known: &Snapshot,
+    others: &[Arc<Snapshot>],
 ) -> Result<Option<String>, ReadError> {
+    let paths = &site.all[..];
     if paths.is_empty() {
         return Ok(None);
     } else if let Some(line) = packages::installer()? {
-        return Ok(Some(format!("a package manager is at work: {line:.80}")));
+        return Ok(Some(format!(
+            "a package manager is at work: {}",
+            shown(&line)
+        )));
     }
     let node = std::process::id() as i32;
     let above = std::iter::successors(Some(node), |pid| {
@@ -47,19 +77,28 @@ pub(crate) fn on(
     });
     let exempt = Vec::from_iter(above.chain(own.iter().copied()));
     for (process, line) in super::commands()? {
-        let is_own = || unit.is_some_and(|unit| proc::of(process.pid).is_in_unit(unit) == Ok(true));
-        if !exempt.contains(&process.pid)
-            && process.parent != node
-            && process.is_running()
-            && let Some(work) = activity(&process, &line, paths).if_visible()?.flatten()
+        if exempt.contains(&process.pid) || process.parent == node || !process.is_running() {
+            continue;
+        }
+
+        // Another service can run from the same files, and is at work only if it runs a deploy.
+        let mut work = activity(&process, &line, paths).if_visible()?.flatten();
+        if work.is_none()
+            && is_in(&process, &line, &site.authored).if_visible()? == Some(true)
+            && !others.iter().any(|other| is_application(&process, other))
+            && !is_application(&process, known)
+        {
+            work = Some("a process is at work in its files");
+        }
+
+        let is_own =
+            || (known.unit.iter()).any(|unit| proc::of(process.pid).is_in_unit(unit) == Ok(true));
+        if let Some(work) = work
             && proc::is_on_host(process.pid)
             && !is_own()
         {
-            return Ok(Some(format!(
-                "{work} (`{:.60}`, process {})",
-                line.trim(),
-                process.pid
-            )));
+            let line = shown(&line);
+            return Ok(Some(format!("{work} (`{line}`, process {})", process.pid)));
         }
     }
     let lock = paths
@@ -67,6 +106,55 @@ pub(crate) fn on(
         .map(|path| path.join(".git/index.lock"))
         .find(|lock| path::is_file(lock));
     Ok(lock.map(|lock| format!("Git is at work: {} exists", lock.display())))
+}
+
+/// Returns the start of a command line. A cut before the redaction could hide a password's context.
+fn shown(line: &str) -> String {
+    format!("{:.60}", hale_model::redact::text(line.trim()))
+}
+
+/// Returns whether a process belongs to a service, other than one that runs people's commands.
+fn is_application(process: &Process, service: &Snapshot) -> bool {
+    let unit =
+        (service.unit.as_deref()).filter(|unit| !is_system_unit(unit.trim_end_matches(".service")));
+    let mut units = unit.into_iter().chain(service.manager_unit.as_deref());
+    let main = service.process.filter(|_| service.unit.is_none());
+    main.is_some_and(|(pid, _)| [process.pid, process.parent].contains(&pid))
+        || units.any(|unit| proc::of(process.pid).is_in_unit(unit) == Ok(true))
+}
+
+/// Returns whether a recent process of any kind works in the paths, names one, or writes to one.
+fn is_in(process: &Process, line: &str, paths: &[&Path]) -> Result<bool, ReadError> {
+    // A shell at its prompt stays where its user has left it. Typing shows whether they are there.
+    let words = Vec::from_iter(line.trim().split(' '));
+    let program = words
+        .first()
+        .map(|word| files::name(word.trim_start_matches('-')));
+    let is_prompt = process.has_terminal
+        && program
+            .and_then(language)
+            .is_some_and(|name| name.ends_with("sh"))
+        && words.iter().skip(1).all(|word| word.starts_with('-'));
+    if process.elapsed() > MAX_AGE || process.is_kernel_thread || is_prompt {
+        return Ok(false);
+    }
+
+    let directory = proc::of(process.pid);
+    let is_inside = |path: &Path| paths.iter().any(|own| path.starts_with(own));
+    let mut values = words
+        .iter()
+        .skip(1)
+        .filter_map(|word| word.rsplit('=').next());
+    if is_inside(&directory.cwd()?) || values.any(|value| is_inside(value.as_ref())) {
+        return Ok(true);
+    }
+
+    let open = directory.first_descriptors(MAX_DESCRIPTORS)?;
+    Ok(open.iter().any(|file| {
+        let is_authored =
+            known_good::is_code(&file.target) || known_good::is_settings(&file.target);
+        is_authored && is_inside(&file.target) && file.is_writable()
+    }))
 }
 
 fn activity(
@@ -110,21 +198,20 @@ fn activity(
         || words.contains(&"migrate");
     let mut is_deploy =
         ANYWHERE.iter().any(|words| line.contains(words)) || is_tool && touches(true)?;
-    if let Some(shell) = language(&program).filter(|name| name.ends_with("sh")) {
+
+    // Between its steps, a script shows its work only in its text. Node.js takes `-e` as Perl does.
+    if let Some(language) = language(&program).or(lists("node php", &program).then_some("perl")) {
         let arguments = directory.arguments()?;
-        let text = script_text(
-            process.pid,
-            shell,
-            &Vec::from_iter(arguments.iter().skip(1).map(String::as_str)),
-        )?;
+        let arguments = Vec::from_iter(arguments.iter().skip(1).map(String::as_str));
+        let text = script_text(process.pid, language, &arguments)?;
         let writes = text
             .split(|c: char| !c.is_alphanumeric())
             .any(|word| lists(TOOLS, word) || lists("ln mv sed reload restart", word));
-        is_deploy |= writes
-            && (paths
-                .iter()
-                .any(|path| text.contains(&*path.to_string_lossy()))
-                || touches(false)?);
+        let above = paths.iter().filter_map(|path| path.parent());
+        let above = above.filter(|path| !known_good::is_shared(path));
+        let mut named = paths.iter().copied().chain(above);
+        let is_named = named.any(|path| text.contains(&*path.to_string_lossy()));
+        is_deploy |= writes && (is_named || language.ends_with("sh") && touches(false)?);
     }
     Ok(is_deploy.then_some("a deploy is still in progress"))
 }

@@ -22,6 +22,13 @@ const DATABASE_PORTS: [u16; 7] = [1433, 1521, 3307, 5433, 8123, 27018, 27019];
 /// Default ports of log and metric collectors, which never respond.
 const COLLECTOR_PORTS: [u16; 6] = [514, 601, 2003, 5044, 12201, 24224];
 
+/// Ports of servers that hold none of a client's data: web, proxy, mail, names, directory and telemetry.
+const STATELESS_PORTS: [u16; 17] = [
+    25, 53, 80, 123, 389, 443, 465, 587, 636, 3128, 4317, 4318, 8000, 8080, 8125, 8126, 8443,
+];
+/// The start of the kernel's default range for the local end of a connection.
+const MIN_EPHEMERAL_PORT: u16 = 32_768;
+
 /// Products that run applications.
 const RUNTIMES: [&str; 5] = ["java", "php fpm", "celery", "sidekiq", "resque"];
 /// Infrastructure that is not in the product table.
@@ -70,6 +77,13 @@ pub fn is_file_tool(program: &str) -> bool {
 /// Returns whether this is the usual port of an SQL server, or of a pool in front of one.
 pub fn is_sql_port(port: u16) -> bool {
     [1433, 1521, 3306, 3307, 5432, 5433, 6033, 6432, 26257].contains(&port)
+}
+
+/// Returns whether a server on this port may be a store or a queue.
+pub fn may_hold_data(port: u16) -> bool {
+    !STATELESS_PORTS.contains(&port)
+        && !COLLECTOR_PORTS.contains(&port)
+        && port < MIN_EPHEMERAL_PORT
 }
 
 /// Returns whether a healthy server on this port may take long to respond, or never do.

@@ -63,11 +63,12 @@ impl Switch<'_> {
             Some(entry) => state(&entry).map_err(|e| entry.error("read", e))?,
             None => Goal::Absent,
         };
-        match step
-            .states
-            .iter()
-            .position(|state| state.has_content_of(&now))
-        {
+        let is_executable = |state: &Goal| state.attributes().map(|known| known.mode & 0o100);
+        let is_now = |state: &Goal| {
+            state.has_content_of(&now)
+                && (!step.changes_execution() || is_executable(state) == is_executable(&now))
+        };
+        match step.states.iter().position(is_now) {
             None if step.name != INDEX => Err(self
                 .open(&step.name)?
                 .error("restore", revert::CHANGED_MEANWHILE)),
@@ -129,6 +130,11 @@ impl Switch<'_> {
                 )
                 .mode
         });
+        // Git records whether a file is executable, and would take the other mode for a local change.
+        let mode = match step.changes_execution() {
+            true => mode & !0o111 | known.mode & 0o111 & (mode >> 2 | 0o100),
+            false => mode,
+        };
         revert::drop_foreign_acl(&file, fstat(&entry.directory)?.st_uid, known.uid)?;
         fchown(&file, Some(known.uid), Some(known.gid))?;
         if now.is_some_and(|now| now.uid() == known.uid) {

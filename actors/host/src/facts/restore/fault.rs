@@ -8,7 +8,8 @@ use crate::facts::{Facts, blocking, port, tool};
 use crate::health::FailureKind;
 use crate::known_good::Snapshot;
 use crate::known_good::blame::Fault;
-use crate::proc::net;
+use crate::manager::{self, Managed};
+use crate::proc::{self, net};
 use crate::{ReadError, address};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Part, State};
@@ -43,9 +44,10 @@ pub(super) async fn observe(
     let service = facts.service().await?.cloned().unwrap_or_default();
     let incident = &facts.target().incident;
     // A supervisor reports each attempt of a failing start as a new one.
+    let mut has_exited = unit.is_some_and(|unit| has_failed_with(unit, latest, changes));
     if cause.kind == Kind::Starting
         && unit.is_none()
-        && crate::manager::Managed::program(facts.target()).is_some()
+        && Managed::program(facts.target()).is_some()
         && let Ok(
             earlier @ (Kind::CrashLoop
             | Kind::BadConfig
@@ -54,7 +56,13 @@ pub(super) async fn observe(
         ) = Kind::deserialize(&incident["cause_kind"])
     {
         cause.kind = earlier;
+        has_exited = true;
     }
+    let program = match Managed::program(facts.target()) {
+        Some(program) => Box::pin(program.status()).await.ok(),
+        None => None,
+    };
+    has_exited |= program.is_some_and(|program| program.state == manager::State::Looping);
     let is_looping = cause.kind == Kind::CrashLoop && unit.is_none()
         || unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
     let events = incident["events"].as_array().map_or(&[][..], Vec::as_slice);
@@ -92,13 +100,6 @@ pub(super) async fn observe(
     };
     let mut errors = errors(&log.all, !service.is_running);
     errors.extend(Box::pin(errors_in_front(facts, latest)).await);
-    let is_quiet = errors.is_empty()
-        && log.frames.is_empty()
-        && cause.kind != Kind::Hung
-        && health.and_then(|health| health.status) != Some(500)
-        || errors.is_empty()
-            && health.and_then(|health| health.failure) == Some(FailureKind::Refused)
-            && service.is_proxy;
     let is_relayed = service.is_proxy
         && latest.trees.values().all(|tree| !tree.is_live)
         && errors.is_empty()
@@ -131,12 +132,9 @@ pub(super) async fn observe(
         changes.first().map(|change| &change.service),
         health.and_then(|health| health.failure),
     );
-    let ends = unit
-        .iter()
-        .flat_map(|unit| &unit.history.ends)
-        .map(|(at, _)| *at);
-    let left_at = name.and_then(|name| store.left_at(name, latest, ends));
     let is_running = service.is_running && !is_looping;
+    let is_visible =
+        Managed::of(facts.target()).is_some() || facts.target().text("pid_file").is_some();
     let is_answer = failure == Some(FailureKind::WrongBody)
         || health
             .is_some_and(|health| health.is_up || health.status.is_some_and(|status| status < 500));
@@ -156,17 +154,25 @@ pub(super) async fn observe(
             .age
             .filter(|_| !service.is_proxy)
             .map(|age| now.minus(age)),
-        is_quiet: is_running && is_quiet,
+        is_silent: matches!(cause.kind, Kind::Hung | Kind::Starting)
+            || matches!(
+                failure,
+                Some(FailureKind::Refused | FailureKind::Timeout | FailureKind::NoSocket)
+            ),
+        status: health.and_then(|health| health.status),
+        has_exited: has_exited || !is_running && is_visible,
+        has_good_process: latest.process.is_some_and(is_alive),
+        was_interrupted: unit.is_some_and(was_interrupted),
+        has_finished: unit.is_some_and(has_finished),
+        was_treated: failed_fix_at.is_some() || !tried.is_empty(),
         pids: service.pids,
         is_running,
         has_moved,
-        left_at,
         manager_unit,
         has_lost_peer: has_lost_peer
             || is_relayed
             || blocking(move || peers.difference(&own).any(|peer| is_closed(peer))).await?,
         is_isolated: is_sudden && !was_restarted || service.is_suspended,
-        crashed_at: unit.and_then(|unit| crash_after(unit, latest.taken_at)),
         began_at: Timestamp::deserialize(
             incident.get("began_at").unwrap_or(&incident["opened_at"]),
         )
@@ -266,10 +272,45 @@ fn without_request(line: &str) -> Option<String> {
     })
 }
 
-/// Returns when the run that was going on at a time ended, if it failed.
-fn crash_after(unit: &Unit, since: Timestamp) -> Option<Timestamp> {
-    let (at, has_failed) = unit.history.ends.iter().find(|(at, _)| *at > since)?;
-    (*has_failed && !unit.history.requested_ends.contains(at)).then_some(*at)
+/// Returns whether a process, given by its ID and its start, still runs.
+fn is_alive((pid, started_ticks): (i32, u64)) -> bool {
+    let process = proc::of(pid).stat();
+    process.is_ok_and(|process| process.is_running() && process.started_ticks == started_ticks)
+}
+
+/// Returns whether a run that followed the good one has failed since the last edit or deploy.
+fn has_failed_with(unit: &Unit, latest: &Snapshot, changes: &[Change]) -> bool {
+    let edits = changes
+        .iter()
+        .filter(|change| change.part <= Part::Configuration);
+    let changed_at = edits.map(|change| change.at).max();
+
+    let ends = unit.history.ends.iter();
+    let last = ends
+        .filter(|(at, _)| *at > latest.started_at)
+        .skip(1)
+        .last();
+    last.is_some_and(|(at, has_failed)| {
+        *has_failed && Some(*at) > changed_at && !unit.history.requested_ends.contains(at)
+    })
+}
+
+/// Returns whether a unit has exited without an error, and was not asked to.
+fn has_finished(unit: &Unit) -> bool {
+    let is_clean = unit
+        .history
+        .ends
+        .last()
+        .is_some_and(|(_, has_failed)| !has_failed);
+    is_clean && (unit.hit_start_limit || unit.sub_state.starts_with("auto-restart"))
+}
+
+/// Returns whether a unit's last run did not end by itself.
+fn was_interrupted(unit: &Unit) -> bool {
+    const SIGKILL: u64 = 9;
+    const SIGTERM: u64 = 15;
+    unit.history.timed_out
+        || unit.is_down() && unit.result == "signal" && [SIGKILL, SIGTERM].contains(&unit.signal)
 }
 
 /// Returns whether a peer on this host is not known to listen.

@@ -1,13 +1,17 @@
 //! Chooses how far back each change that is tied to the fault is undone. Every function blocks.
 
+use super::loader::Loader;
+use super::rest::{self, REQUESTED_REST};
 use super::{Question, Restore, Safety};
 use crate::facts::text::excerpt;
 use crate::known_good::blame::{Fault, Suspect, Tie};
-use crate::known_good::data::Schemas;
+use crate::known_good::data::Stores;
 use crate::known_good::{Goal, Mask, Rejections, Revert, Snapshot, Store, diff};
+use crate::terminal::Terminals;
 use hale_model::change::{Change, Kind, Part, State};
 use hale_model::log_meaning::without_time;
 use hale_model::{Digest, ServiceName};
+use std::sync::Arc;
 
 /// The most paths that one restore changes.
 const MAX_REVERTS: usize = 32;
@@ -16,11 +20,15 @@ pub(super) struct Planner<'a> {
     pub(super) store: &'a Store,
     pub(super) service: &'a ServiceName,
     pub(super) latest: &'a Snapshot,
+    /// The snapshots before the latest.
+    pub(super) earlier: &'a [Arc<Snapshot>],
     pub(super) fault: &'a Fault,
+    pub(super) loader: Loader,
+    pub(super) terminals: &'a Terminals,
     pub(super) mask: &'a Mask,
     pub(super) rejections: Rejections,
-    /// The current schemas, if a release is at stake.
-    pub(super) schemas: Option<Schemas>,
+    /// The service's stores as they are now, if a release is at stake.
+    pub(super) stores: Option<Stores>,
 }
 
 impl Planner<'_> {
@@ -32,6 +40,7 @@ impl Planner<'_> {
     ) -> Restore {
         let (mut restore, mut chosen) = (Restore::default(), Vec::<Revert>::new());
         let (mut is_partial, mut safety) = (false, Safety::default());
+        let mut tied = vec![];
         for ((suspect, tie), ways) in suspects.iter().zip(ties).zip(reverts) {
             // A change away from a rejected state is Hale's own restore.
             let Some(tie) = tie.filter(|_| {
@@ -82,7 +91,12 @@ impl Planner<'_> {
                 _ => true,
             };
             restore.tied.push(change);
+            tied.push(suspect);
         }
+        if tied.is_empty() {
+            return restore;
+        }
+
         if is_partial || chosen.len() > MAX_REVERTS {
             chosen.clear();
         }
@@ -96,7 +110,7 @@ impl Planner<'_> {
         restore.withdrawal = chosen
             .iter()
             .find_map(|one| one.withdrawal.as_deref().map(excerpt));
-        self.measure(&mut restore, suspects, &chosen, safety);
+        self.measure(&mut restore, (suspects, &tied), &chosen, safety);
         restore.actions = chosen.into_iter().map(|one| one.description).collect();
         restore
     }
@@ -105,31 +119,26 @@ impl Planner<'_> {
     fn measure(
         &self,
         restore: &mut Restore,
-        suspects: &[Suspect],
+        (suspects, tied): (&[Suspect], &[&Suspect]),
         chosen: &[Revert],
         mut safety: Safety,
     ) {
-        for found in self
-            .schemas
-            .iter()
-            .flat_map(|now| self.latest.compare_schemas(self.store, now))
-        {
-            match found {
-                Ok(change) => safety.objects(Question::Data, Some(change)),
-                Err(why) => safety.unknown(Question::Data, &why.to_string()),
-            }
-        }
         let deploys = self.deploys(chosen, &mut safety);
         if chosen.iter().any(Revert::is_release) {
-            let first_at = restore
-                .tied
-                .iter()
-                .map(|change| change.at)
-                .min()
-                .unwrap_or_default();
-            self.measure_release(&deploys, first_at, &mut safety);
+            self.measure_data(&restore.tied, &deploys, &mut safety);
         }
+        for deploy in &deploys {
+            let place = (deploy.root.as_path(), deploy.tree);
+            (deploy.delta).add_hazards(self.store, place, self.latest, &mut safety);
+            safety.objects(Question::Undo, deploy.delta.obstacle.clone());
+        }
+
+        // What has been found so far needs approval in every mode.
         restore.hazard = safety.reasons(&[Question::Access, Question::Undo]);
+        if tied.iter().all(|one| one.change.state != State::Good) {
+            let rollback = self.rollback(chosen, &deploys);
+            restore.withdrawal = (restore.withdrawal.take()).or(rollback.as_deref().map(excerpt));
+        }
         safety.objects(
             Question::Access,
             restore
@@ -150,12 +159,13 @@ impl Planner<'_> {
                 .is_empty()
                 .then(|| "Hale does not hold the earlier version whole".into()),
         );
-        restore.rest_ms = self.measure_work(
-            &Vec::from_iter(suspects.iter().map(|one| &one.change)),
-            chosen,
-            &mut safety,
-        );
-        self.measure_loss(restore, &deploys, &mut safety);
+
+        let age = rest::age(suspects, chosen);
+        self.measure_failure(tied, &deploys, age >= REQUESTED_REST, &mut safety);
+        self.measure_scope((suspects, tied), chosen, &deploys, &mut safety);
+        let rest = self.measure_rest(tied, (chosen, &deploys), age, &mut safety);
+        restore.rest_ms = rest.as_millis() as u64;
+
         restore.replaces_container = chosen.iter().any(|one| matches!(one.goal, Goal::Image(_)));
         let is_started_with = |change: &Change| {
             change.part == Part::Configuration && Some(change.at) <= self.fault.started_at

@@ -11,14 +11,28 @@ const MAX_REASONS: usize = 2;
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "the manual explains them")]
 pub enum Question {
-    Loss,
+    #[serde(rename = "loss")]
+    Failure,
     Cause,
+    Scope,
     Data,
     OtherData,
     Access,
-    Work,
+    #[serde(rename = "work")]
+    Rest,
     Undo,
 }
+
+const ROWS: [(Question, &str); 8] = [
+    (Question::Failure, "failure"),
+    (Question::Cause, "cause"),
+    (Question::Scope, "scope"),
+    (Question::Data, "data"),
+    (Question::OtherData, "other_data"),
+    (Question::Access, "access"),
+    (Question::Rest, "rest"),
+    (Question::Undo, "undo"),
+];
 
 /// The answer to a question, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,7 +49,10 @@ pub enum Answer {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Row {
-    /// What was measured.
+    /// The row's name in the manual.
+    #[serde(default)]
+    pub name: String,
+    /// The same, but `loss` for `failure` and `work` for `rest`.
     pub question: Question,
     /// The result.
     pub answer: Answer,
@@ -49,17 +66,13 @@ pub(crate) struct Safety(pub(crate) Vec<Row>);
 
 impl Default for Safety {
     fn default() -> Self {
-        use Question::{Access, Cause, Data, Loss, OtherData, Undo, Work};
-        let clear = |question| Row {
+        let clear = |(question, name): (Question, &str)| Row {
+            name: name.into(),
             question,
             answer: Answer::Clear,
             reasons: vec![],
         };
-        Self(
-            [Loss, Cause, Data, OtherData, Access, Work, Undo]
-                .map(clear)
-                .into(),
-        )
+        Self(ROWS.map(clear).into())
     }
 }
 
@@ -82,6 +95,14 @@ impl Safety {
 
     pub(crate) fn unknown(&mut self, question: Question, reason: &str) {
         self.add(question, Answer::Unknown, reason);
+    }
+
+    /// Notes the sign of a store that Hale cannot compare, unless the data is in doubt already.
+    pub(crate) fn suspects_a_store(&mut self, sign: &str) {
+        if self.reasons(&[Question::Data]).is_none() {
+            let why = format!("{sign} suggests a store or a queue whose data Hale cannot compare");
+            self.unknown(Question::Data, &why);
+        }
     }
 
     /// Returns the reasons of some rows, if there are any.

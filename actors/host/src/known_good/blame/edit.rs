@@ -55,7 +55,7 @@ impl Edit {
     }
 
     /// Returns whether an error cites a word of the edit, as opposed to using it in a sentence.
-    pub(super) fn shows_in(&self, error: &str) -> bool {
+    pub(in crate::known_good) fn shows_in(&self, error: &str) -> bool {
         let error = without_time(error);
         let is_cited = |word: &str| {
             let mut places = error.match_indices(word);
@@ -85,8 +85,12 @@ impl Edit {
     /// Masks the values that the edit introduced.
     pub(crate) fn mask(&self, text: &str) -> String {
         let is_value = |word: &&str| self.introduced.contains(*word) && !self.names.contains(*word);
+        let mut end = 0;
         let masked = |piece: &str| {
-            let values = words(piece).filter(is_value);
+            let name = end..end + piece.trim_end_matches(is_separator).len();
+            end += piece.len();
+            let is_module = crate::known_good::mask::is_in_module_name(text, &name);
+            let values = words(piece).filter(|word| !is_module && is_value(word));
             values.fold(piece.to_owned(), |piece, value| piece.replace(value, "***"))
         };
         text.split_inclusive(is_separator).map(masked).collect()

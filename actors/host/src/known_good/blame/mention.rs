@@ -85,7 +85,8 @@ pub(super) fn of_path(suspect: &Suspect, line: &str) -> bool {
     paths.any(|path| contains_path(line, path))
 }
 
-fn contains_path(line: &str, path: &str) -> bool {
+/// Returns whether a line has a path as a whole, or as the start of a longer one.
+pub(crate) fn contains_path(line: &str, path: &str) -> bool {
     let is_name = |c: char| c.is_alphanumeric() || "_-@".contains(c);
     line.match_indices(path).any(|(at, _)| {
         let (before, after) = (&line[..at], &line[at + path.len()..]);

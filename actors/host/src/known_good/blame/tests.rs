@@ -177,10 +177,11 @@ fn a_release_takes_along_only_what_its_predecessor_needs() {
 }
 
 #[test]
-fn an_edit_before_a_crash_is_never_certain_and_a_comment_is_never_tied() {
+fn the_only_edit_is_tied_unless_it_is_a_comment_or_followed_the_fault() {
     let mut looping = fault(Cause::CrashLoop, "error");
     check(&[edited(CONF, "a 1\n", "# why\na 1\n")], &looping, "-");
-    looping.crashed_at = Some(Timestamp::from_secs(101));
+    check(&[unrelated()], &looping, "tied");
+    looping.began_at = Some(Timestamp::from_secs(10));
     check(&[unrelated()], &looping, "doubted");
 }
 
@@ -268,4 +269,9 @@ fn permissions_are_tied_only_by_a_denial_at_or_below_their_path() {
 fn new_values_are_masked_and_names_are_not() {
     let edit = Edit::between("", "PEPPER=x9/k2", &Default::default());
     assert_eq!(edit.mask("bad PEPPER 'x9/k2'."), "bad PEPPER '***/***'.");
+    let edit = Edit::between("", "SETTINGS=shop.live", &Default::default());
+    assert_eq!(
+        edit.mask("é shop.live: No module named 'shop.live'"),
+        "é ***: No module named 'shop.live'"
+    );
 }

@@ -15,7 +15,7 @@ const NAME_COLUMNS: &str =
 
 /// The structure of a server's databases. It holds names and digests, and no data.
 ///
-/// It is stored, and sent between nodes of different releases. Whoever changes what a digest
+/// It is stored, and sent between nodes of different releases. A change to what a digest
 /// covers must therefore give it a new field, or each comparison would report a migration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schema {

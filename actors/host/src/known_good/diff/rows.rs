@@ -24,7 +24,7 @@ pub(in crate::known_good) struct Row<'a> {
     pub(in crate::known_good) text: &'a str,
     pub(in crate::known_good) masked: Line,
     /// The number of earlier lines in the old and in the new version.
-    pub(super) offsets: [usize; 2],
+    pub(in crate::known_good) offsets: [usize; 2],
     /// The row that opens its block or section.
     pub(in crate::known_good) parent: Option<usize>,
 }

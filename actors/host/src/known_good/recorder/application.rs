@@ -3,6 +3,7 @@
 use super::Recorder;
 use crate::ReadError;
 use crate::facts::blocking;
+use crate::known_good::data::Schema;
 use crate::known_good::tree::Tree;
 use crate::known_good::{Snapshot, versions};
 use hale_model::change::{Change, Part, Skipped, State};
@@ -93,8 +94,8 @@ impl Recorder {
         Ok(())
     }
 
-    /// Adds the schemas that the latest snapshot lacks. It never replaces one, because the old
-    /// release may keep working for a while after a migration.
+    /// Adds the schemas that the latest snapshot lacks, and completes partial ones that still hold.
+    /// It replaces no other, because the old release may keep working for a while after a migration.
     pub(super) async fn add_schemas(&mut self) -> Option<()> {
         let latest = self
             .store
@@ -124,8 +125,10 @@ impl Recorder {
             return None;
         }
         let began_at = previous.map_or_else(Instant::now, |attempt| attempt.began_at);
-        let schemas = latest.read_schemas(&self.store, &self.service).await.ok()?;
-        let delay = match schemas.values().all(Result::is_ok) {
+        let schemas = latest.read_stores(&self.store, &self.service).await;
+        let schemas = schemas.ok()?.schemas;
+        let is_complete = |read: &Result<Schema, _>| read.as_ref().is_ok_and(Schema::is_complete);
+        let delay = match schemas.values().all(is_complete) {
             true => (began_at.elapsed() * 8).max(super::MIN_IDLE_DELAY),
             false => (began_at.elapsed() / 2).clamp(super::MIN_DELAY, super::MAX_DELAY),
         };
@@ -140,16 +143,15 @@ impl Recorder {
             Snapshot::clone(&latest),
         );
         let add = move || {
-            for (place, schema) in schemas
-                .into_iter()
-                .filter(|(place, _)| !latest.databases.schemas.contains_key(place))
-            {
-                next.databases.schemas.extend(
-                    schema
-                        .ok()
-                        .and_then(|schema| store.objects().put_json(&schema).ok())
-                        .map(|digest| (place, digest)),
-                );
+            for (place, schema) in schemas {
+                let Ok(schema) = schema else { continue };
+                let is_wanted = latest.databases.schemas.get(&place).is_none_or(|digest| {
+                    let known = store.objects().json::<Schema>(digest);
+                    known.is_ok_and(|known| schema.completes(&known))
+                });
+                if is_wanted && let Ok(digest) = store.objects().put_json(&schema) {
+                    next.databases.schemas.insert(place, digest);
+                }
             }
             store.adopt(&service, next, Default::default(), vec![]);
         };

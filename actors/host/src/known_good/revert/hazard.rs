@@ -3,7 +3,7 @@
 use super::{Goal, Revert, current};
 use crate::facts::restore::{Question, Safety};
 use crate::known_good::tree::{self, Delta, Tree};
-use crate::known_good::{Attributes, Snapshot, Store, layout, relocation, reopening};
+use crate::known_good::{Attributes, Snapshot, Store, data, layout, relocation, reopening};
 use crate::path::{self, Last, Resolved};
 use hale_model::change::Part;
 use hale_model::pattern::Pattern;
@@ -87,13 +87,7 @@ impl Delta {
             .filter(|step| !tree::is_dependency(&step.name))
         {
             let path = tree::at(root, &step.name);
-            let is_setting = layout::is_settings(&path)
-                || layout::is_key(&path)
-                || layout::has_extension(&path, "yaml yml htaccess htpasswd")
-                || known
-                    .files
-                    .get(&path)
-                    .is_some_and(|file| file.part != Part::Release);
+            let is_setting = known.holds_settings(&path);
             if let [Goal::File(_, was), Goal::File(_, is)] = &step.states
                 && ![Some(0), Some(is.uid), known.worker].contains(&Some(was.uid))
                 && known.trees.contains_key(root)
@@ -120,7 +114,7 @@ impl Delta {
                         )
                     }),
                 );
-            } else if is_setting || layout::is_code(&path) && step.states[0] != Goal::Absent {
+            } else if is_setting || layout::is_code(&path) {
                 examined += 1;
                 if examined > MAX_TEXTS {
                     return safety.unknown(
@@ -129,7 +123,10 @@ impl Delta {
                     );
                 }
                 let texts = step.texts(store, tree, root);
-                if is_setting || texts.is_some() {
+                if texts.iter().any(|(_, new)| data::names_a_store(new)) {
+                    safety.suspects_a_store(&step.name);
+                }
+                if is_setting || texts.is_some() && step.states[0] != Goal::Absent {
                     examine(&path, !is_setting, texts, known, safety);
                 }
             }
@@ -146,6 +143,11 @@ impl Revert {
             _ => return None,
         };
         Some((old, present(&self.path)?))
+    }
+
+    /// Returns the text of the file to which a link would return, and of the one that it leads to now.
+    pub(crate) fn linked_texts(&self, target: &Path) -> Option<(String, String)> {
+        present(&self.path.parent()?.join(target)).zip(present(&self.path))
     }
 
     /// Notes what it would take back besides the fault.

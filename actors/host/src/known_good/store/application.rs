@@ -4,12 +4,14 @@ use super::objects::Objects;
 use super::{Entry, Store};
 use crate::known_good::data::Servers;
 use crate::known_good::tree::{Delta, Manifest};
-use crate::known_good::{Goal, now};
+use crate::known_good::{Goal, Snapshot, now};
 use crate::path::Control;
+use hale_model::change::{Change, Part};
 use hale_model::sync::lock;
-use hale_model::{Digest, Timestamp};
+use hale_model::{Digest, ServiceName, Timestamp};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 impl Store {
     /// Returns the contents of the code trees.
@@ -45,6 +47,30 @@ impl Store {
         let live = trees.filter(|(_, tree)| tree.is_live);
         live.filter_map(|(_, tree)| Some((tree.named_as.clone()?, tree.named_by.clone())))
             .collect()
+    }
+
+    /// Returns the latest snapshots of the other services.
+    pub(crate) fn others(&self, service: &ServiceName) -> Vec<Arc<Snapshot>> {
+        let own = super::key(service);
+        let services = lock(&self.0.services);
+        let others = services.iter().filter(|(key, _)| **key != own);
+        others
+            .filter_map(|(_, entry)| entry.latest().cloned())
+            .collect()
+    }
+
+    /// Returns the releases that are in force and newer than a time, each with its service's snapshots.
+    pub(crate) fn releases_since(&self, at: Timestamp) -> Vec<(Change, Vec<Arc<Snapshot>>)> {
+        let mut all = vec![];
+        for entry in lock(&self.0.services).values() {
+            let snapshots = Vec::from_iter(entry.snapshots.iter().map(|(_, one)| Arc::clone(one)));
+            let is_in_force = |change: &Change| {
+                change.part == Part::Release && change.at >= at && change.rejected_at.is_none()
+            };
+            let releases = entry.history.list(at).into_iter().filter(is_in_force);
+            all.extend(releases.map(|change| (change, snapshots.clone())));
+        }
+        all
     }
 
     pub(in crate::known_good) fn note_listing(&self, listing: Digest) {

@@ -97,6 +97,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_rejected_content_outlasts_the_write_of_its_rejection() {
+        let directory = tempfile::tempdir().unwrap();
+        let shop = ServiceName::new("shop").unwrap();
+        let store = Store::open(directory.path().to_owned());
+
+        let content = store.add_content(&shop, b"broken");
+        store.set_rejected(&shop, content, Some(now()));
+        assert_eq!(store.content(&shop, &content).unwrap(), b"broken");
+    }
+
+    #[test]
     fn a_rejection_survives_a_restart_until_it_expires() {
         let (directory, shop) = (
             tempfile::tempdir().unwrap(),

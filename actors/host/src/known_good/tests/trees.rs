@@ -202,3 +202,116 @@ fn a_migration_of_sqlite_shows_also_in_its_write_ahead_log() {
         );
     }
 }
+
+/// Returns a recorded clone of `origin`, after `before` has run in the origin.
+fn cloned(host: &Host, before: &str) -> Tree {
+    run(
+        host,
+        &format!(
+            "git init -q origin; cd origin; mkdir jobs; echo 1 | tee app.py jobs/bill.py run.sh; chmod +x run.sh
+            git config user.name a; git config user.email a@example.net
+            git add -A; git commit -qm 1; {before}
+            cd ..; git clone -q origin app"
+        ),
+    );
+    let mut tree = Tree::default();
+    tree.record(&host.store, &host.path("app"), later().unwrap())
+        .unwrap();
+    tree
+}
+
+/// Returns the delta after a commit has been made and pulled.
+fn pulled(host: &Host, tree: &Tree, commit: &str) -> Arc<tree::Delta> {
+    let script = format!("cd origin; {commit}; git add -A; git commit -qm 2; cd ../app");
+    run(
+        host,
+        &format!("{script}; git -c user.name=a -c user.email=a@example.net pull -q --autostash"),
+    );
+    tree.compare(&host.store, &host.path("app")).unwrap()
+}
+
+fn own_steps(delta: &tree::Delta) -> Vec<&str> {
+    let names = delta.steps.iter().map(|step| step.name.as_str());
+    names.filter(|name| !name.starts_with(".git/")).collect()
+}
+
+#[test]
+fn a_pull_goes_back_without_an_uncommitted_fix() {
+    let host = Host::new();
+    let tree = cloned(&host, "true");
+    run(&host, "echo fixed >app/jobs/bill.py; sleep 0.02");
+    let delta = pulled(&host, &tree, "echo 2 >app.py");
+    assert_eq!(own_steps(&delta), ["app.py"]);
+    assert_eq!(delta.context.kept, ["jobs/bill.py"]);
+    assert_eq!(
+        (&delta.context.entanglement, &delta.context.withdrawal),
+        (&None, &None)
+    );
+}
+
+#[test]
+fn an_uncommitted_fix_in_a_pulled_file_is_named() {
+    let host = Host::new();
+    let tree = cloned(&host, "seq 20 >app.py; git commit -qam long");
+    run(&host, "sed -i 1s/1/fixed/ app/app.py");
+    let delta = pulled(&host, &tree, "echo 21 >>app.py");
+    assert_eq!(
+        delta.context.entanglement.as_deref(),
+        Some("it cannot keep the uncommitted changes of app.py")
+    );
+}
+
+#[test]
+fn a_committed_mode_goes_back_too_and_a_lost_execute_bit_is_a_withdrawal() {
+    for (change, is_withdrawal) in [("chmod -x run.sh", true), ("chmod +x app.py", false)] {
+        let host = Host::new();
+        let tree = cloned(&host, "true");
+        let delta = pulled(&host, &tree, change);
+        assert_eq!(own_steps(&delta), [&change[9..]]);
+        assert_eq!(delta.context.withdrawal.is_some(), is_withdrawal);
+    }
+}
+
+#[test]
+fn a_reset_to_an_older_commit_is_a_withdrawal() {
+    let host = Host::new();
+    let tree = cloned(&host, "echo 2 >app.py; git commit -qam 2");
+    run(&host, "cd app; git reset -q --hard $(git rev-parse HEAD~1)");
+    let delta = tree.compare(&host.store, &host.path("app")).unwrap();
+    assert!(
+        delta
+            .context
+            .withdrawal
+            .as_ref()
+            .unwrap()
+            .contains("rolled back")
+    );
+}
+
+#[test]
+fn a_split_index_is_not_taken_for_the_whole_commit() {
+    let host = Host::new();
+    let tree = cloned(&host, "true");
+    run(&host, "git -C app config core.splitIndex true");
+    let delta = pulled(&host, &tree, "echo 2 | tee app.py README");
+    assert_eq!(own_steps(&delta), ["README", "app.py"]);
+    assert!(delta.obstacle.as_ref().unwrap().contains("Git index"));
+}
+
+#[test]
+fn the_tree_of_an_application_is_its_checkout_at_any_depth() {
+    for (deep, expected) in [("a/b/c/d", "app"), ("build/b/c/d", "app/build/b/c/d")] {
+        let host = Host::new();
+        cloned(
+            &host,
+            "mkdir -p a/b/c/d; touch a/b/c/d/x.py; git add -A; git commit -qm deep",
+        );
+        host.write(&format!("app/{deep}/package.json"), "{}");
+
+        let mut state = Snapshot::default();
+        let directory = host.path(&format!("app/{deep}"));
+        (state.sources).add(directory, sources::Role::CodeDirectory, &Control::default());
+        let roots = tree::roots(&state, &[], &[]);
+        assert_eq!(Vec::from_iter(roots.into_keys()), [host.path(expected)]);
+    }
+}

@@ -6,6 +6,9 @@ use std::path::Path;
 
 /// The directories in which package managers install an application's dependencies.
 const DEPENDENCIES: &str = "site-packages dist-packages node_modules vendor gems";
+/// The files in which an application lists its dependencies.
+const DECLARATIONS: &str = "Gemfile Gemfile.lock Pipfile Pipfile.lock composer.json composer.lock \
+    package-lock.json package.json pnpm-lock.yaml poetry.lock pyproject.toml uv.lock yarn.lock";
 const DATA_DIRECTORIES: &str = "attachments backup backups cache data files instance log logs media run \
     sessions spool state storage temp tmp upload uploads var";
 const DATA_FILES: &str = "db db-journal db-shm db-wal sqlite sqlite-journal sqlite-shm sqlite-wal sqlite3 \
@@ -15,8 +18,22 @@ const TEMPLATES: &str =
     "html htm css j2 jinja jinja2 twig erb haml slim ejs hbs pug mustache tpl tmpl vue";
 
 pub(crate) fn is_dependency(name: &str) -> bool {
-    name.split('/')
-        .any(|part| layout::is_in(DEPENDENCIES, part))
+    dependency_directory(name).is_some()
+}
+
+/// Returns the outermost directory of dependencies on a path, as far as its name shows.
+pub(super) fn dependency_directory(name: &str) -> Option<&str> {
+    let ends = name
+        .match_indices('/')
+        .map(|(at, _)| at)
+        .chain([name.len()]);
+    let mut directories = ends.map(|end| &name[..end]);
+    directories.find(|path| layout::is_in(DEPENDENCIES, path.rsplit('/').next().unwrap_or(path)))
+}
+
+pub(super) fn declares_dependencies(name: &str) -> bool {
+    layout::is_in(DECLARATIONS, layout::name(name.as_ref()))
+        || name.contains("requirements") && layout::has_extension(name.as_ref(), "txt")
 }
 
 pub(super) fn is_data_directory(name: &str) -> bool {
@@ -44,6 +61,8 @@ pub(super) struct Traits<'a> {
     pub(super) name: &'a str,
     pub(super) attributes: Attributes,
     pub(super) is_added: bool,
+    /// Whether a package manager has installed it.
+    pub(super) is_dependency: bool,
     /// Whether Git has another version of it than before.
     pub(super) is_committed: bool,
     /// Whether a tool has copied it here with its time.
@@ -69,10 +88,10 @@ pub(super) fn author(file: &Traits<'_>) -> Author {
     let is_among_data = file.name.rsplit('/').skip(1).any(is_data_directory);
     let is_foreign = file.is_copy || !file.is_writable;
     match file.is_added {
-        _ if file.is_committed || is_dependency(file.name) && (is_program || is_foreign) => {
+        _ if file.is_committed || file.is_dependency && (is_program || is_foreign) => {
             Author::Deploy
         }
-        _ if is_dependency(file.name) => Author::Companion,
+        _ if file.is_dependency => Author::Companion,
         false if is_program => Author::Deploy,
         _ if is_among_data && (file.is_writable || !is_program) => Author::Service,
         false if is_source && is_foreign || file.is_copy && !file.is_writable => Author::Deploy,

@@ -1,10 +1,12 @@
 //! How a tree differs from its manifest.
 
-use super::classify::{self, Author, Traits};
+use super::classify::{self, Author};
+use super::extent::{self, Written};
+use super::versions::{Versions, with_code};
 use super::walk::{Listing, lineage};
 use super::{Manifest, Tree, describe, git};
 use crate::known_good::store::objects::Need;
-use crate::known_good::{Attributes, Goal, Store};
+use crate::known_good::{Attributes, Goal, Store, data, layout};
 use crate::path::Access;
 use hale_model::sync::lock;
 use hale_model::{Digest, Timestamp};
@@ -13,10 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-/// A file that changes within this time of a deploy's code may be a part of that deploy.
-const COMPANION_PERIOD: Duration = Duration::from_secs(3);
 /// How many comparisons are kept. An incident repeats one every few seconds.
 const MAX_CACHED: usize = 8;
 
@@ -31,6 +30,21 @@ pub struct Step {
     pub modified_at: [Option<Timestamp>; 2],
 }
 
+impl Step {
+    /// Returns whether one version is executable and the other is not, which Git records.
+    pub fn changes_execution(&self) -> bool {
+        matches!(&self.states, [Goal::File(_, old), Goal::File(_, new)] if (old.mode ^ new.mode) & 0o100 != 0)
+    }
+}
+
+/// Where the current version of a tree is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place {
+    Same,
+    /// In another directory, to which a link was switched.
+    Other,
+}
+
 /// What a deploy has changed in a tree.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Delta {
@@ -40,7 +54,9 @@ pub struct Delta {
     pub directories: [BTreeMap<String, Attributes>; 2],
     /// The deploy in its author's terms.
     pub(crate) summary: String,
+    /// When the deploy began.
     pub(crate) first_at: Timestamp,
+    /// When code last changed, in the deploy or outside it.
     pub(crate) last_at: Timestamp,
     /// The other files that differ, which a restore leaves as they are.
     pub(crate) left: Vec<String>,
@@ -50,11 +66,38 @@ pub struct Delta {
     pub(in crate::known_good) written: BTreeSet<String>,
     /// Why a restore would leave a checkout inconsistent.
     pub(crate) obstacle: Option<String>,
+    /// What matters only before a restore.
+    #[serde(skip)]
+    pub(crate) context: Context,
+}
+
+/// How a deploy relates to the other work in its tree.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Context {
+    /// The programs that were changed outside the deploy, and stay.
+    pub(crate) kept: Vec<String>,
+    /// Why another change cannot be separated from the deploy.
+    pub(crate) entanglement: Option<String>,
+    /// The deliberate act that a restore would reverse.
+    pub(crate) withdrawal: Option<String>,
+    /// The files whose earlier version would return, each with whether it is gone now.
+    pub(crate) replaced: Vec<(String, bool)>,
+    /// A dependency that is the client of a store other than an SQL database.
+    pub(crate) store_client: Option<String>,
 }
 
 impl Tree {
     /// Compares the files at `root` with the manifest.
     pub(crate) fn compare(&self, store: &Store, root: &Path) -> io::Result<Arc<Delta>> {
+        self.compare_at(store, root, Place::Same)
+    }
+
+    /// Does the same with the release that has replaced this one, all of which would go back.
+    pub(crate) fn compare_successor(&self, store: &Store, root: &Path) -> io::Result<Arc<Delta>> {
+        self.compare_at(store, root, Place::Other)
+    }
+
+    fn compare_at(&self, store: &Store, root: &Path, place: Place) -> io::Result<Arc<Delta>> {
         static CACHE: Mutex<VecDeque<([Digest; 2], Arc<Delta>)>> = Mutex::new(VecDeque::new());
         let manifest = self.manifest.ok_or(io::ErrorKind::NotFound)?;
         let listing = Listing::read(store, self, root)?;
@@ -66,18 +109,13 @@ impl Tree {
         let index = git::read(self, root, git::INDEX).unwrap_or_default();
         let key = [
             manifest,
-            Digest::of_parts(&[listing.digest.as_bytes(), &index]),
+            Digest::of_parts(&[listing.digest.as_bytes(), &index, &[place as u8]]),
         ];
         if let Some((_, delta)) = lock(&CACHE).iter().find(|(known, _)| *known == key) {
             return Ok(Arc::clone(delta));
         }
-        let delta = Arc::new(Delta::between(
-            store,
-            self,
-            root,
-            &store.objects().json(&manifest)?,
-            &listing,
-        ));
+        let known = store.objects().json(&manifest)?;
+        let delta = Arc::new(Delta::between(store, self, root, (&known, &listing), place));
         let mut cache = lock(&CACHE);
         cache.retain(|([known, _], _)| *known != manifest);
         cache.push_front((key, Arc::clone(&delta)));
@@ -106,192 +144,105 @@ impl Tree {
     }
 }
 
-/// Returns each file that differs, with its author and the time of the change.
-fn differing(
-    tree: &Tree,
-    root: &Path,
-    old: &Manifest,
-    new: &Listing,
-    is_committed: impl Fn(&str) -> bool,
-) -> Vec<(Step, Author, Timestamp)> {
-    let removed = old
-        .files
-        .keys()
-        .filter(|name| !new.files.contains_key(*name));
-    let removed = removed
-        .filter(|name| !tree.is_data(name) && lineage(name).all(|above| !new.data.contains(above)));
-    let examine = |name: &String| {
-        let (was, is) = (old.files.get(name), new.files.get(name));
-        if was.map(|(_, stamp, _)| *stamp) == is.map(|stat| stat.stamp) {
-            return None;
-        }
-        let states = [
-            was.map_or(Goal::Absent, |was| was.0.clone()),
-            is.map_or(Goal::Absent, |stat| tree.state(root, name, stat).0),
-        ];
-        let stat = is.or_else(|| lineage(name).find_map(|above| new.directories.get(above)))?;
-        let traits = Traits {
-            name,
-            attributes: states.iter().find_map(Goal::attributes)?,
-            is_added: was.is_none(),
-            is_committed: is_committed(name),
-            is_copy: is.is_some_and(|stat| stat.is_copy),
-            is_writable: stat.is_writable,
-        };
-        let modified_at = [was.map(|was| was.2), is.map(|stat| stat.modified_at)];
-        (!states[0].has_content_of(&states[1])).then(|| {
-            (
-                Step {
-                    name: name.clone(),
-                    states,
-                    modified_at,
-                },
-                classify::author(&traits),
-                stat.changed_at,
-            )
-        })
-    };
-    new.files
-        .keys()
-        .chain(removed)
-        .filter_map(examine)
-        .collect()
-}
-
 impl Delta {
     pub(super) fn between(
         store: &Store,
         tree: &Tree,
         root: &Path,
-        old: &Manifest,
-        new: &Listing,
+        (old, new): (&Manifest, &Listing),
+        place: Place,
     ) -> Self {
-        let mut delta = Self::default();
-        let commits = old
-            .git
-            .as_ref()
-            .zip(new.git.as_ref())
-            .filter(|(a, b)| a.commit != b.commit);
-        let committed = commits
-            .map(|(was, _)| delta.committed(store, tree, root, was))
-            .unwrap_or_default();
-        let all = differing(tree, root, old, new, |name| committed.contains(name));
-        // The time of a removal is only an upper bound, so it counts only if there is no other.
-        let times = |is_exact: bool| {
-            all.iter()
-                .filter(move |(step, by, _)| {
-                    *by == Author::Deploy && (step.states[1] != Goal::Absent) == is_exact
-                })
-                .map(|(.., at)| *at)
-        };
-        let mut deployed =
-            BTreeSet::from_iter(times(true).chain(commits.map(|(_, is)| is.changed_at)));
-        if deployed.is_empty() {
-            deployed.extend(times(false));
-        }
-        let with_code = BTreeSet::from_iter(
-            old.files
-                .iter()
-                .filter(|(name, (state, ..))| {
-                    state
-                        .attributes()
-                        .is_some_and(|a| classify::is_program(name, a))
-                })
-                .flat_map(|(name, _)| lineage(name)),
-        );
-        for (step, author, at) in all {
-            let is_near = deployed
-                .range(at.minus(COMPANION_PERIOD)..=at.plus(COMPANION_PERIOD))
-                .next()
-                .is_some();
-            if author == Author::Deploy || author == Author::Companion && is_near {
-                delta.steps.push(step);
-                continue;
-            } else if is_near && step.states[0] != Goal::Absent {
-                delta.unclear = Some(step.name.clone());
-            } else if deployed.is_empty()
-                && author == Author::Service
-                && !crate::known_good::layout::is_code(step.name.as_ref())
-            {
-                let directory = lineage(&step.name).nth(1).filter(|above| {
-                    step.states[0] == Goal::Absent
-                        && !above.is_empty()
-                        && !with_code.contains(above)
-                });
-                delta.written.insert(directory.unwrap_or(&step.name).into());
-            }
-            delta.left.push(step.name);
-        }
-        delta.left.extend(new.data.iter().cloned());
-        (delta.first_at, delta.last_at) = deployed
-            .first()
-            .copied()
-            .zip(deployed.last().copied())
-            .unwrap_or_default();
-        delta.summary = describe::deploy(
-            store,
+        let commits =
+            (old.git.as_ref().zip(new.git.as_ref())).filter(|(a, b)| a.commit != b.commit);
+        let mut versions = Versions {
             tree,
             root,
-            &delta.steps,
-            commits.map(|(a, b)| [a.commit.as_str(), &b.commit]),
-        );
-        delta.add_directories(old, new);
-        if let Some(name) = committed.iter().find(|name| tree.is_data(name)) {
-            delta.obstacle = Some(format!(
-                "the commit changed {name}, which is among the service's data and would stay as it is"
-            ));
+            old,
+            new,
+            with_code: with_code(old),
+            commits,
+            moved: commits
+                .and_then(|(was, _)| git::Move::read(store, tree, root, (was, &new.files))),
+        };
+        let files = versions.differing();
+
+        // A commit of what the tree already had deploys nothing, and stays.
+        if files.iter().all(|file| !file.is_committed) {
+            (versions.commits, versions.moved) = (None, None);
         }
-        for (name, was) in commits.iter().flat_map(|(was, _)| &was.files) {
-            let attributes = tree
-                .open(root, name)
-                .ok()
-                .and_then(|found| found.metadata().ok().map(Attributes::from));
-            let is = git::read(tree, root, name)
-                .zip(attributes)
-                .map_or(Goal::Absent, |(bytes, attributes)| {
-                    Goal::File(Digest::of(&bytes), attributes)
-                });
-            delta.steps.push(Step {
-                name: name.clone(),
-                states: [was.clone(), is],
-                modified_at: [None; 2],
+        let moved_at = versions.commits.map(|(_, new)| new.changed_at);
+        let marks = match (place, moved_at) {
+            (Place::Other, _) => extent::of_successor(&files),
+            (Place::Same, Some(moved_at)) => extent::of_commit(&files, moved_at),
+            (Place::Same, None) => extent::of_burst(&files),
+        };
+
+        let mut deployed = extent::times(&files, &marks);
+        if let Some(moved_at) = moved_at {
+            // A removal is dated by its directory, which may have changed again.
+            deployed.retain(|_| {
+                files
+                    .iter()
+                    .zip(&marks)
+                    .any(|(f, is)| *is && !f.is_removed())
             });
+            deployed.push(moved_at);
+            deployed.sort_unstable();
         }
+        let mut delta = Self {
+            first_at: deployed.first().copied().unwrap_or_default(),
+            last_at: deployed.last().copied().unwrap_or_default(),
+            ..Self::default()
+        };
+        if place == Place::Same && !deployed.is_empty() {
+            delta.obstacle = versions.obstacle(delta.first_at);
+            delta.context.entanglement = versions.entanglement(&files, &marks);
+        }
+
+        for (file, is_marked) in files.into_iter().zip(marks) {
+            if (is_marked || place == Place::Other) && file.step.states[0] != Goal::Absent {
+                let replaced = (file.step.name.clone(), file.is_removed());
+                delta.context.replaced.push(replaced);
+            }
+            match is_marked {
+                true => delta.steps.push(file.step),
+                false => delta.leave(file, &deployed, &versions),
+            }
+        }
+        delta.left.extend(new.data.iter().cloned());
+
+        let commits = (versions.commits).map(|(a, b)| [a.commit.as_str(), &b.commit]);
+        delta.summary = describe::deploy(store, tree, root, &delta.steps, commits);
+        delta.context.withdrawal = versions.withdrawal(&delta.steps);
+        delta.context.store_client = (old.directories.keys())
+            .find(|name| classify::is_dependency(name) && data::is_store_client(name))
+            .cloned();
+        delta.add_directories(old, new);
+        delta.steps.extend(versions.git_steps());
         delta
     }
 
-    /// Returns the files that differ between a checkout's earlier index and its current one.
-    fn committed(
-        &mut self,
-        store: &Store,
-        tree: &Tree,
-        root: &Path,
-        was: &git::Checkout,
-    ) -> BTreeSet<String> {
-        let old = was
-            .files
-            .get(git::INDEX)
-            .and_then(Goal::content)
-            .and_then(|digest| store.objects().read(&digest).ok());
-        let Some((old, new)) = old.zip(git::read(tree, root, git::INDEX)) else {
-            return BTreeSet::new();
-        };
-        let [Some(old), Some(new)] =
-            [&old, &new].map(|index| git::tracked(index, was.commit.len() / 2))
-        else {
-            self.obstacle = Some(
-                "Hale cannot read the Git index, so the checkout may be left with local changes"
-                    .into(),
-            );
-            return BTreeSet::new();
-        };
-        let changed = old
-            .keys()
-            .chain(new.keys())
-            .filter(|name| old.get(*name) != new.get(*name));
-        changed
-            .map(|name| String::from_utf8_lossy(name).into_owned())
-            .collect()
+    /// Notes a file that is no part of the deploy, whose files changed at the sorted times `deployed`.
+    fn leave(&mut self, file: Written, deployed: &[Timestamp], versions: &Versions<'_>) {
+        let name = &file.step.name;
+        let is_added = file.is_added();
+        if file.is_program() {
+            self.context.kept.push(name.clone());
+            if !file.is_removed() {
+                self.last_at = self.last_at.max(file.at);
+            }
+        } else if !is_added && extent::is_near(deployed, file.at) {
+            self.unclear = Some(name.clone());
+        } else if deployed.is_empty()
+            && file.author == Author::Service
+            && !layout::is_code(name.as_ref())
+        {
+            let directory = lineage(name).nth(1).filter(|above| {
+                is_added && !above.is_empty() && !versions.with_code.contains(above)
+            });
+            self.written.insert(directory.unwrap_or(name).into());
+        }
+        self.left.push(file.step.name);
     }
 
     fn add_directories(&mut self, old: &Manifest, new: &Listing) {

@@ -12,7 +12,7 @@ const MAX_NAMES: usize = 3;
 
 impl Step {
     /// Returns the known good and the current text, unless one is binary, large or unreadable.
-    pub(in crate::known_good) fn texts(
+    pub(crate) fn texts(
         &self,
         store: &Store,
         tree: &Tree,

@@ -2,13 +2,16 @@
 //! filters that the tree's owner has configured.
 
 use super::Tree;
+use super::walk::Stat;
 use crate::known_good::snapshot::changed_at;
 use crate::known_good::{Goal, Store};
-use crate::path;
+use crate::path::{self, Resolved};
 use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 const HEAD: &str = ".git/HEAD";
@@ -85,27 +88,138 @@ impl Checkout {
     }
 }
 
-/// Returns the object ID of each file in an index of version 2 or 3.
+/// What the index records of a file.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::known_good) struct Tracked<'a> {
+    stat: &'a [u8],
+    id: &'a [u8],
+}
+
+impl Tracked<'_> {
+    /// Returns one of the 32-bit fields that precede the object ID.
+    fn field(&self, number: usize) -> u32 {
+        let bytes = self.stat.get(4 * number..).and_then(<[u8]>::first_chunk);
+        bytes.map_or(0, |bytes| u32::from_be_bytes(*bytes))
+    }
+
+    /// Returns its content and its mode.
+    fn version(&self) -> (&[u8], u32) {
+        (self.id, self.field(6))
+    }
+
+    /// Returns whether a file is as Git has written it, by its modification time and size.
+    fn matches(&self, stat: &Stat) -> bool {
+        let millis = stat.modified_at.as_millis();
+        let nanos = self.field(3);
+        i64::from(self.field(2)) == millis / 1000
+            && (nanos == 0 || i64::from(nanos / 1_000_000) == millis % 1000)
+            && self.field(9) == stat.size as u32
+    }
+}
+
+/// Returns the files in an index of version 2 or 3, unless it lists only a part of them.
 pub(in crate::known_good) fn tracked(
     index: &[u8],
     id_bytes: usize,
-) -> Option<BTreeMap<&[u8], &[u8]>> {
+) -> Option<BTreeMap<&[u8], Tracked<'_>>> {
     let ([b'D', b'I', b'R', b'C', 0, 0, 0, 2 | 3, count @ ..], mut rest) =
         index.split_first_chunk::<12>()?
     else {
         return None;
     };
-    let (mut all, flags_at) = (BTreeMap::new(), STAT_BYTES + id_bytes);
+
+    let mut all = BTreeMap::new();
+    let flags_at = STAT_BYTES + id_bytes;
     for _ in 0..u32::from_be_bytes(*count) {
-        let name_at = flags_at
-            + if rest.get(flags_at)? & 0x40 == 0 {
-                2
-            } else {
-                4
-            };
+        let is_extended = rest.get(flags_at)? & 0x40 != 0;
+        let name_at = flags_at + if is_extended { 4 } else { 2 };
         let name = rest.get(name_at..)?.split(|byte| *byte == 0).next()?;
-        all.insert(name, rest.get(STAT_BYTES..flags_at)?);
+        let (stat, id) = rest.get(..flags_at)?.split_at(STAT_BYTES);
+        all.insert(name, Tracked { stat, id });
         rest = rest.get((name_at + name.len() + 1).next_multiple_of(8)..)?;
     }
+
+    // The extensions of a split or sparse index begin with a lowercase letter, and are mandatory.
+    while rest.len() > id_bytes {
+        let ([first, _, _, _, length @ ..], data) = rest.split_first_chunk::<8>()?;
+        first.is_ascii_uppercase().then_some(())?;
+        rest = data.get(u32::from_be_bytes(*length) as usize..)?;
+    }
     Some(all)
+}
+
+/// How a checkout's index differs from that of its known good commit.
+#[derive(Default)]
+pub(super) struct Move {
+    /// The files whose content or mode differs between the two.
+    pub(super) committed: BTreeSet<String>,
+    pub(super) tracked: BTreeSet<String>,
+    /// One of the committed files that also has changes which are in no commit.
+    pub(super) edited: Option<String>,
+}
+
+impl Move {
+    /// Compares the two indexes, if Hale can read both.
+    pub(super) fn read(
+        store: &Store,
+        tree: &Tree,
+        root: &Path,
+        (was, files): (&Checkout, &BTreeMap<String, Stat>),
+    ) -> Option<Self> {
+        let old = was.files.get(INDEX)?.content()?;
+        let old = store.objects().read(&old).ok()?;
+        let new = read(tree, root, INDEX)?;
+        let old = tracked(&old, was.commit.len() / 2)?;
+        let new = tracked(&new, was.commit.len() / 2)?;
+
+        let mut found = Self::default();
+        for path in old.keys().chain(new.keys()) {
+            let name = String::from_utf8_lossy(path).into_owned();
+            let entry = new.get(path);
+            if old.get(path).map(Tracked::version) != entry.map(Tracked::version) {
+                let file = entry.zip(files.get(&name));
+                if file.is_some_and(|(entry, stat)| !entry.matches(stat)) {
+                    found.edited = Some(name.clone());
+                }
+                found.committed.insert(name.clone());
+            }
+            found.tracked.insert(name);
+        }
+        Some(found)
+    }
+}
+
+/// A checkout above a path.
+pub(super) struct Enclosing {
+    pub(super) top: Resolved,
+    /// Whether its index lists the path. Otherwise Hale cannot read the index.
+    pub(super) is_certain: bool,
+}
+
+/// Returns the nearest checkout above a path, unless it is known to track nothing there.
+pub(super) fn enclosing(found: &Resolved) -> Option<Enclosing> {
+    let repository = |above: &Resolved| {
+        let git = above.child(".git".as_ref()).ok()?;
+        git.metadata().is_ok().then_some(git)
+    };
+    if repository(found).is_some() {
+        return None;
+    }
+    let mut lineage = std::iter::successors(found.parent(), Resolved::parent);
+    let (git, top) = lineage.find_map(|above| Some((repository(&above)?, above)))?;
+
+    // The length of an object ID depends on the repository's hash function.
+    let index = git.child("index".as_ref()).and_then(|index| index.open());
+    let index = index.and_then(path::read_bounded).unwrap_or_default();
+    let Some(all) = tracked(&index, 20).or_else(|| tracked(&index, 32)) else {
+        let is_certain = false;
+        return Some(Enclosing { top, is_certain });
+    };
+
+    let own = found.path();
+    let below = own.strip_prefix(top.path()).ok()?;
+    let is_certain = all
+        .keys()
+        .any(|name| Path::new(OsStr::from_bytes(name)).starts_with(below));
+    is_certain.then_some(Enclosing { top, is_certain })
 }

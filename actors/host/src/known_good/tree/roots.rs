@@ -1,6 +1,6 @@
 //! Finds where a service's code is, from its programs, directories and configuration.
 
-use super::Tree;
+use super::{Tree, git};
 use crate::known_good::places::{Candidate, mount_under};
 use crate::known_good::sources::Role;
 use crate::known_good::{Snapshot, layout};
@@ -147,11 +147,14 @@ impl Roots<'_> {
         let lineage = std::iter::successors(Some(found.clone()), Resolved::parent).take(depth);
         let eligible =
             Vec::from_iter(lineage.take_while(|above| is_eligible(&above.path(), is_live)));
-        if let Some(top) = eligible
-            .iter()
-            .rfind(|above| is_project(above))
-            .or(eligible.first())
-        {
+        let project = eligible.iter().rfind(|above| is_project(above));
+        let project = project.or(eligible.first());
+
+        // A commit goes back as a whole, however deep in the checkout the application is.
+        let checkout = project
+            .and_then(git::enclosing)
+            .filter(|checkout| checkout.is_certain && is_eligible(&checkout.top.path(), is_live));
+        if let Some(top) = checkout.as_ref().map(|checkout| &checkout.top).or(project) {
             let tree = self.all.entry(top.path()).or_insert_with(|| Tree {
                 named_by: found.named_by(),
                 ..Tree::default()
