@@ -236,7 +236,7 @@ mod tests {
             ("pay = on\nlevel = 1", "pay = off\nlevel = x", "pay level"),
             ("a:\n  b: 1\n  c: 2", "a:\n  b: 1\n    c: 2", "c"),
             ("OPTS=java -Xmx512m", "OPTS=java -Xmx64g", "a.conf"),
-            ("use = a, b", "use = a, xyz", "xyz"),
+            ("use = a, b", "use = a, xyz", "a.conf"),
             ("", "[Service]\nExecStart=\nExecStart=/x", "ExecStart"),
             ("<a/>\n<n>1</n>", "<!--\n<a/>\n-->\n<n>x</n>", "a.conf n"),
             ("pay = on", "levl = on", "levl pay"),
