@@ -256,7 +256,7 @@ mod tests {
             (
                 "a:\n  on: 1\nb:\n  on: 0",
                 "a:\n  on: 0\nb:\n  on: 1",
-                "on on",
+                "on b",
             ),
         ] {
             let found = changed(Path::new("/a.conf"), old, new);
