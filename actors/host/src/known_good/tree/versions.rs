@@ -109,7 +109,10 @@ impl Versions<'_> {
 
     /// Returns why the checkout would be left in a state that Git does not expect.
     pub(super) fn obstacle(&self, deployed_at: Timestamp) -> Option<String> {
-        if self.commits.is_some() && self.moved.is_none() {
+        let has_index = self
+            .commits
+            .is_some_and(|(old, _)| old.files.contains_key(git::INDEX));
+        if has_index && self.moved.is_none() {
             return Some(
                 "Hale cannot read the Git index, so the checkout may be left with local changes"
                     .into(),
