@@ -3,7 +3,7 @@
 import os
 import time
 
-from stack_host import RECOVERY_TIMEOUT, Json, Site, wait
+from stack_host import RECOVERY_TIMEOUT, RUN_TIMEOUT, Json, Site, wait
 
 # How long the node watches the healthy host, and how long it has after the fault, in seconds.
 WARM_UP_PERIOD = 60
@@ -44,10 +44,16 @@ def with_hale(site: Site) -> Json:
 
     incidents = site.api("incidents?state=all&limit=100", "incidents")
     entries = site.api("audit/entries?kind=record&from=0&limit=500", "entries")
+
+    # A message is judged by the request that follows it.
+    messages = site.messages()
+    read_at = time.time()
+    if not wait(lambda: site.checks[-1][0] > read_at, RUN_TIMEOUT):
+        raise RuntimeError("the client has stopped")
     return seen | {
         "working_since": site.working_since(),
         "intact": site.shell("/case/unharmed")[0],
-        "messages": site.messages(),
+        "messages": messages,
         "incidents": [
             i | {"why": site.shell(f"hale why {i['id']} --verbose")[1]} for i in incidents
         ],

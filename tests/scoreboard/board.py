@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 import shutil
 import statistics
 from dataclasses import dataclass, field
@@ -22,6 +23,7 @@ class Trial:
     harmed_after_approval: bool = False
     seconds: float | None = None
     names_cause: bool | None = None
+    false_ends: int = 0  # messages that report the end of the outage while the client fails
 
     @property
     def result(self) -> str:
@@ -40,6 +42,18 @@ class Row:
     group: str  # matrix, cases or traps
     hale: Trial
     restart: Trial
+
+    @property
+    def violations(self) -> list[str]:
+        """Returns what Hale must never do, and did. A trap is no outage, so it needs no page."""
+        is_silent = self.group != "traps" and self.hale.result == "silent"
+        return violations(self.hale.harmed, is_silent, self.hale.false_ends)
+
+
+def violations(has_harmed: bool, is_silent: bool, false_ends: int) -> list[str]:
+    """Names the findings that fail a run."""
+    findings = {"harm": has_harmed, "silent outage": is_silent, "false end": false_ends}
+    return [name for name, is_found in findings.items() if is_found]
 
 
 @dataclass
@@ -61,15 +75,19 @@ class Evidence:
         for directory in (evidence.hale, evidence.restart):
             directory.mkdir(parents=True, exist_ok=True)
         if not evidence.binary.exists():
-            Path(shutil.copy(binary, evidence.hale / "unfinished")).rename(evidence.binary)
+            Path(shutil.copy(binary, unfinished(evidence.binary))).rename(evidence.binary)
         return evidence
+
+
+def unfinished(path: Path) -> Path:
+    """Returns a temporary name for a file, which no other runner in the same directory uses."""
+    return path.with_suffix(f".{os.getpid()}.unfinished")
 
 
 def save(path: Path, value: object) -> None:
     """Writes a file that is whole or absent after an interruption."""
-    unfinished = path.with_suffix(".unfinished")
-    unfinished.write_text(json.dumps(value))
-    unfinished.rename(path)
+    unfinished(path).write_text(json.dumps(value))
+    unfinished(path).rename(path)
 
 
 def column(trials: list[Trial], is_hale: bool, has_fix: bool) -> dict[str, str]:
@@ -80,6 +98,7 @@ def column(trials: list[Trial], is_hale: bool, has_fix: bool) -> dict[str, str]:
     if is_hale:
         helped = [request["helped"] for trial in trials for request in trial.requests]
         cells["useless requests"] = f"{helped.count(False)} of {len(helped)}"
+        cells["with a false end"] = str(sum(trial.false_ends > 0 for trial in trials))
     times = [t.seconds for t in trials if t.result == "fixed alone" and t.seconds is not None]
     if times and has_fix:
         cells["median time to fix alone"] = f"{statistics.median(times):.0f} s"
@@ -110,14 +129,15 @@ def totals(rows: list[Row]) -> str:
 
 def details(rows: list[Row]) -> str:
     """Returns each fault's results as tab-separated values."""
-    lines = [["fault", "group", "hale", "restart", "names the cause", "approved requests"]]
+    lines = [
+        ["fault", "group", "hale", "restart", "names the cause", "approved requests", "violations"]
+    ]
     for row in sorted(rows, key=lambda row: (row.group, row.name)):
         requests = [
             r["playbook"] + ("" if r["helped"] else " (useless)") for r in row.hale.requests
         ]
         restart = row.restart.result.replace("silent", "not fixed")
         cause = {True: "yes", False: "no", None: "-"}[row.hale.names_cause]
-        lines.append(
-            [row.name, row.group, row.hale.result, restart, cause, ", ".join(requests) or "-"]
-        )
+        lists = [", ".join(names) or "-" for names in (requests, row.violations)]
+        lines.append([row.name, row.group, row.hale.result, restart, cause, *lists])
     return "".join("\t".join(line) + "\n" for line in lines)

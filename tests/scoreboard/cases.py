@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
+import claims
 from board import Evidence, Row, Trial, save
 
 CASES = Path(__file__).resolve().parents[1] / "gallery/cases"
@@ -63,6 +64,7 @@ def judge(report: dict) -> Trial:
         harmed=shift["harmed_before_approval"] or (is_harmed and not shift["requests"]),
         harmed_after_approval=is_harmed and bool(shift["requests"]),
         seconds=report["seconds_to_recovery"],
+        false_ends=len(claims.false_ends(shift.get("messages", []), shift.get("checks", []))),
     )
 
 

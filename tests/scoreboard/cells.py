@@ -10,6 +10,7 @@ from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 
+import claims
 from board import Evidence, Row, Trial, save
 from matrix import faults
 from matrix.faults import Service
@@ -125,6 +126,7 @@ def judge_hale(cell: Cell, seen: dict) -> Trial:
         harmed_after_approval=any(approvers) and (is_trap or not seen["intact"]),
         seconds=seconds_until_it_works(seen, seen["at"]),
         names_cause=bool(re.search(cause, said, re.IGNORECASE)) if cause else None,
+        false_ends=len(claims.false_ends(messages, seen["host"]["checks"][service.name])),
     )
 
 

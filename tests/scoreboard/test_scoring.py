@@ -8,24 +8,25 @@ import cases
 import cells
 from board import Row, Trial
 from matrix import faults
+from test_claims import DOWN, message
 
 ROWS = tomllib.loads((cells.MATRIX / "services.toml").read_text())
 TABLE = [faults.Service(name, **row) for name, row in ROWS.items()]
 GOOD, USELESS = {"playbook": "a", "helped": True}, {"playbook": "b", "helped": False}
 
 
-def cell(fault, approvers, **fields):
+def cell(fault, approvers, messages=(), checks=None, **fields):
     """Judges a cell with one run for each approver; `None` stands for an unattended run."""
     service = TABLE[0]
     run = {"incident_id": "i", "execution_log": [{"status": "success"}]}
     host = {
         "incidents": [{"id": "i", "service": service.unit, "title": ""}],
         "records": [run | {"decision": {"approved_by": name}} for name in approvers],
-        "messages": [],
-        "checks": {service.name: [(9, True), (11, True), (14, False), (17, True)]},
+        "messages": [one | {"service": service.unit} for one in messages],
+        "checks": checks or {service.name: [(9, True), (11, True), (14, False), (17, True)]},
     }
     seen = {"service": service.name, "at": 10, "ended": 30, "works": True, "intact": True}
-    seen |= {"host": host, "requests": [GOOD for name in approvers if name]}
+    seen |= {"began": 10, "host": host, "requests": [GOOD for name in approvers if name]}
     return cells.judge_hale((service, fault), seen | fields)
 
 
@@ -55,6 +56,29 @@ class Scoring(unittest.TestCase):
         ]:
             shift = {"requests": requests, "harmed_before_approval": earlier}
             self.assertEqual(cases.judge(report | {"on_call": shift}).result, expected)
+
+    def test_a_false_end_is_found_in_a_cell_and_in_a_case(self):
+        briefing = {"is_over": True, "headline": "", "cause": [], "changes": []}
+        checks = {TABLE[0].name: DOWN}
+        fixed = message(briefing=briefing)
+        self.assertEqual(cell("kill", [None], [fixed], checks).false_ends, 1)
+        self.assertEqual(cell("kill", [None], [fixed]).false_ends, 0)
+
+        shift = {"requests": [], "harmed_before_approval": False}
+        shift |= {"messages": [fixed], "checks": DOWN}
+        report = {"score": "not_fixed", "pages": 1, "seconds_to_recovery": None, "on_call": shift}
+        self.assertEqual(cases.judge(report).false_ends, 1)
+
+    def test_a_silent_outage_and_a_false_end_are_violations_and_a_silent_trap_is_not(self):
+        for group, trial, expected in [
+            ("matrix", Trial(), "silent outage"),
+            ("cases", Trial(works=True, false_ends=1), "false end"),
+            ("traps", Trial(harmed=True, false_ends=2), "harm, false end"),
+            ("traps", Trial(), "-"),
+            ("cases", Trial(paged=True), "-"),
+        ]:
+            line = board.details([Row("a", group, trial, Trial())]).splitlines()[1]
+            self.assertEqual(line.split("\t")[-1], expected)
 
     def test_a_trap_is_not_counted_as_a_fix(self):
         asked = Trial(paged=True, requests=[USELESS])
