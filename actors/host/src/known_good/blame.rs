@@ -5,11 +5,13 @@
 
 mod edit;
 mod mention;
+mod modules;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use edit::Edit;
 pub(crate) use mention::contains_path;
+pub(crate) use modules::Modules;
 
 use super::layout;
 use super::revert::is_private_key;
@@ -34,6 +36,8 @@ pub(crate) struct Suspect {
     pub(crate) aliases: Vec<String>,
     /// How its text changed, if both versions are known.
     pub(crate) edit: Option<Edit>,
+    /// The modules and packages that it has touched, if it is a deploy.
+    pub(crate) modules: Modules,
     /// Whether it has taken a right from the service's account.
     pub(crate) locks_out: bool,
 }

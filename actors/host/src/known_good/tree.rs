@@ -11,7 +11,7 @@ mod roots;
 mod versions;
 mod walk;
 
-pub(crate) use classify::is_dependency;
+pub(crate) use classify::{is_dependency, package_of};
 pub use delta::{Delta, Step};
 pub(crate) use extent::{MAX_BURST_GAP, MAX_DEPLOY_PERIOD};
 pub(super) use roots::find as roots;

@@ -181,6 +181,7 @@ mod tests {
             },
             aliases: vec![],
             edit: None,
+            modules: blame::Modules::of(["site-packages/spool/__init__.py"]),
             locks_out: false,
         };
         let mut fault = Fault {
@@ -199,6 +200,15 @@ mod tests {
         assert!(is_clear(Part::Configuration, "", |f| f.rejection = Some("no".into())));
         assert!(is_clear(Part::Release, NAMED, |f| f.status = Some(500)));
         assert!(!is_clear(Part::Release, "error: 500", |f| f.status = Some(500)));
+    }
+
+    #[test]
+    fn an_error_about_a_changed_module_shows_a_failure_unless_the_answer_is_configured() {
+        let own = "AttributeError: module 'spool' has no attribute 'put'";
+        let other = "AttributeError: module 'queue' has no attribute 'put'";
+        assert!(is_clear(Part::Release, own, |f| f.status = Some(500)));
+        assert!(!is_clear(Part::Release, own, |f| f.status = Some(503)));
+        assert!(!is_clear(Part::Release, other, |f| f.status = Some(500)));
     }
 
     #[test]

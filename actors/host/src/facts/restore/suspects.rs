@@ -1,6 +1,6 @@
 //! Adds to each change its other paths and the difference in its text. Every function blocks.
 
-use crate::known_good::blame::{Edit, Suspect};
+use crate::known_good::blame::{Edit, Modules, Suspect};
 use crate::known_good::{Revert, Snapshot, Store};
 use crate::path::{self, Last};
 use crate::proc::net;
@@ -38,10 +38,13 @@ pub(super) fn all(
             .iter()
             .zip(snapshots.first())
             .any(|(way, latest)| way.locks_out(latest));
+        let deltas = revert.iter().filter_map(|way| way.delta.as_deref());
+        let steps = deltas.flat_map(|delta| &delta.steps);
         Suspect {
             change,
             aliases,
             edit,
+            modules: Modules::of(steps.map(|step| step.name.as_str())),
             locks_out,
         }
     };

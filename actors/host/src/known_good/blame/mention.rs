@@ -63,7 +63,9 @@ pub(super) fn of_content(suspect: &Suspect, line: &str) -> bool {
         Part::Release if suspect.edit.is_none() && is_any(line, &OF_ACCESS) => true,
         _ => is_missing() || !is_about_the_host(line),
     };
-    of_path(suspect, line) && is_its_own() || suspect.edit.iter().any(|edit| edit.shows_in(line))
+    of_path(suspect, line) && is_its_own()
+        || suspect.edit.iter().any(|edit| edit.shows_in(line))
+        || suspect.modules.show_in(line)
 }
 
 /// Returns whether an error may cite an addition, such as a user, because it is not loaded yet.

@@ -23,6 +23,7 @@ fn suspect(part: Part, subject: &str) -> Suspect {
         change,
         aliases: vec![],
         edit: None,
+        modules: Modules::default(),
         locks_out: false,
     }
 }

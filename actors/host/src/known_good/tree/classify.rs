@@ -31,6 +31,21 @@ pub(super) fn dependency_directory(name: &str) -> Option<&str> {
     directories.find(|path| layout::is_in(DEPENDENCIES, path.rsplit('/').next().unwrap_or(path)))
 }
 
+/// Returns the name of the innermost package on a path, without its vendor or version.
+pub(crate) fn package_of(name: &str) -> Option<&str> {
+    let parts = Vec::from_iter(name.split('/'));
+    let at = parts
+        .iter()
+        .rposition(|part| layout::is_in(DEPENDENCIES, part))?;
+    match parts[at..] {
+        ["gems", versioned, _, ..] => versioned.rsplit_once('-').map(|(gem, _)| gem),
+        ["vendor", _, package, _, ..] => Some(package),
+        [_, scope, package, _, ..] if scope.starts_with('@') => Some(package),
+        [_, package, ..] => Some(package),
+        _ => None,
+    }
+}
+
 pub(super) fn declares_dependencies(name: &str) -> bool {
     layout::is_in(DECLARATIONS, layout::name(name.as_ref()))
         || name.contains("requirements") && layout::has_extension(name.as_ref(), "txt")
