@@ -58,6 +58,7 @@ pub mod source;
 pub mod stats;
 pub mod sync;
 pub mod targets;
+pub mod template;
 pub mod time;
 pub mod timeline;
 pub mod trace;

@@ -3,7 +3,7 @@
 use crate::jobs;
 use crate::limits::Drops;
 use crate::log_line::{self, Joiner, Options, Parsed};
-use crate::template::{self, Templates};
+use hale_model::template::{self, Templates};
 use hale_model::{
     Event, EventKind, EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp, redact,
 };

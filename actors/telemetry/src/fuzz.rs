@@ -8,9 +8,9 @@ use crate::lines::Splitter;
 use crate::sensors::Found;
 use crate::sources::{journal, kernel, statsd, syslog};
 use crate::system_log::SystemLog;
-use crate::template::MAX_TEMPLATE_BYTES;
 use crate::{log_line, snapshot};
 use hale_hostile::Parser;
+use hale_model::template::MAX_TEMPLATE_BYTES;
 use hale_model::{ConfigDuration, HostName, Level, Timestamp, redact};
 
 /// The targets.

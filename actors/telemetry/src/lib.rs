@@ -23,7 +23,6 @@ pub mod sensors;
 pub mod snapshot;
 pub mod sources;
 mod system_log;
-mod template;
 mod traces;
 
 pub use actor::{Arguments, Message, Stats, Telemetry};

@@ -11,7 +11,7 @@ pub(crate) use services::Services;
 use crate::config::LimitsConfig;
 use crate::fold::{Folder, Origin, Record};
 use crate::sensors::Found;
-use crate::template;
+use hale_model::template;
 use hale_model::{Harm, Level, ServiceName, Timestamp};
 use noise::Noise;
 

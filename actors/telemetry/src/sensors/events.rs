@@ -1,6 +1,6 @@
 //! Builds the events and samples of sensors.
 
-use crate::template;
+use hale_model::template;
 use hale_model::{Event, EventKind, EventSource, Level, Sample, ServiceName, Timestamp};
 
 /// Creates an event with a redacted message and its template.

@@ -1,7 +1,8 @@
 //! Removes the second report of a line that reaches Hale both through the journal and in another way.
 
+use crate::log_line;
 use crate::sources::journal;
-use crate::{log_line, template};
+use hale_model::template;
 use hale_model::{Event, EventSource, ServiceName, Timestamp};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -168,6 +168,6 @@ fn lifetime(resource: &ResourceMetrics, now: Timestamp) -> Option<Lifetime> {
 
 fn quotable(name: &str) -> String {
     let mut name = redact::text(name).into_owned();
-    crate::template::truncate(&mut name, MAX_QUOTED_BYTES);
+    hale_model::template::truncate(&mut name, MAX_QUOTED_BYTES);
     name
 }

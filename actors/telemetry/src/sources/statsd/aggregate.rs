@@ -121,7 +121,7 @@ impl Aggregate {
         match &notice.check {
             Some((name, 3)) if self.unknown.len() < MAX_NOTICES => {
                 let mut message = hale_model::redact::output(&notice.message).into_owned();
-                crate::template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
+                hale_model::template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
                 self.unknown.insert(name.clone(), (message, self.cycle));
             }
             Some((name, 0..3)) => drop(self.unknown.remove(name)),

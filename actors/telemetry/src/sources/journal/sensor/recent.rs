@@ -132,10 +132,10 @@ fn errors(text: &str) -> Vec<(Level, &str)> {
         if parsed.continues || parsed.level < Level::Warning || is_header {
             continue;
         }
-        let template = crate::template::template(line);
+        let template = hale_model::template::template(line);
         let is_relevant = last
             .iter()
-            .all(|(_, l)| crate::template::template(l) != template);
+            .all(|(_, l)| hale_model::template::template(l) != template);
         if is_relevant && last.len() < MAX_EVENTS {
             last.push((parsed.level, line));
         } else if is_relevant && is_os_error(line) {

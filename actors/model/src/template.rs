@@ -6,14 +6,14 @@
 use std::collections::HashMap;
 
 /// The replacement for a variable part.
-pub(crate) const PLACEHOLDER: &str = "<*>";
+pub const PLACEHOLDER: &str = "<*>";
 /// The maximum length of a template.
-pub(crate) const MAX_TEMPLATE_BYTES: usize = 300;
+pub const MAX_TEMPLATE_BYTES: usize = 300;
 /// The template of the lines that arrive while the table is full.
-pub(crate) const OVERFLOW: &str = "<lines of other kinds>";
+pub const OVERFLOW: &str = "<lines of other kinds>";
 
 /// Returns the template of a message.
-pub(crate) fn template(message: &str) -> String {
+pub fn template(message: &str) -> String {
     let mut out = String::with_capacity(message.len().min(MAX_TEMPLATE_BYTES));
     let mut rest = message.trim();
     let mut before = ' ';
@@ -44,13 +44,13 @@ pub(crate) fn template(message: &str) -> String {
 }
 
 /// Truncates a string to at most `max` bytes, at a character boundary.
-pub(crate) fn truncate(text: &mut String, max: usize) {
+pub fn truncate(text: &mut String, max: usize) {
     text.truncate(text.floor_char_boundary(max));
 }
 
 /// The templates in use. A full table evicts those that were not seen in the last cycles.
 #[derive(Debug)]
-pub(crate) struct Templates {
+pub struct Templates {
     max: usize,
     seen: HashMap<String, u64>,
     cycle: u64,
@@ -61,7 +61,7 @@ impl Templates {
     const RETENTION_CYCLES: u64 = 10;
 
     /// Creates a table of at most `max` templates.
-    pub(crate) fn new(max: usize) -> Self {
+    pub fn new(max: usize) -> Self {
         Self {
             max,
             seen: HashMap::new(),
@@ -70,7 +70,7 @@ impl Templates {
     }
 
     /// Starts a cycle.
-    pub(crate) fn next_cycle(&mut self) {
+    pub fn next_cycle(&mut self) {
         self.cycle += 1;
         if self.seen.len() >= self.max {
             let oldest = self.cycle.saturating_sub(Self::RETENTION_CYCLES);
@@ -79,7 +79,7 @@ impl Templates {
     }
 
     /// Returns the message's template, or [`OVERFLOW`] if it is new and the table is full.
-    pub(crate) fn name(&mut self, message: &str) -> String {
+    pub fn name(&mut self, message: &str) -> String {
         let name = template(message);
         if let Some(seen) = self.seen.get_mut(&name) {
             *seen = self.cycle;
