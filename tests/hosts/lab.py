@@ -2,6 +2,8 @@
 
 import contextlib
 import ctypes
+import dataclasses
+import functools
 import json
 import shutil
 import signal
@@ -17,7 +19,10 @@ from traffic import Traffic, status
 
 CLONE_NEWNET = 0x40000000
 SUBNET = "10.77.0"
+RUNNER = f"{SUBNET}.1"
 MAX_WEB_HOSTS = 200
+# Further addresses of the runner, for clients that a server must tell apart.
+OUTSIDERS = [f"{SUBNET}.{n}" for n in range(220, 250)]
 # The default of `[notify] deadline`, and the time allowed for detection before it starts.
 DEADLINE = 60
 DETECTION = 10
@@ -28,6 +33,12 @@ SHOP = '[services.shop]\nunit = "shop.service"\nhealth_url = "http://127.0.0.1:8
 
 def ip(arguments):
     subprocess.check_call(["ip", *arguments.split()])
+
+
+@functools.cache
+def server_image():
+    """Returns the image with more servers. The first call may need the machine's network."""
+    return Path(subprocess.check_output([Path(__file__).with_name("image")], text=True).strip())
 
 
 def each(hosts, action):
@@ -60,9 +71,29 @@ class Lab(contextlib.ExitStack):
         self.db.run(set_up)
         self._warm_up("")
 
-    def _warm_up(self, config):
-        self.receivers = Receivers(f"{SUBNET}.1")
+    def start_server(self, set_up):
+        """Starts and returns one host with more servers, which has no node or customers yet."""
+        self.parts = dataclasses.replace(self.parts, image=server_image())
+        self._create_network()
+        for address in OUTSIDERS:
+            ip(f"address add {address}/24 dev lab")
+        self._boot(["server-1"])
+        self.db = self.hosts[0]
+        self.db.run(set_up)
+        return self.db
+
+    def start_node_with_webhook(self):
+        """Starts the node of a single host, with a signed webhook as its whole configuration."""
+        self._start_receivers()
+        self._install_node(self.db, self.receivers.webhook_config())
+        self._start_node(self.db)
+
+    def _start_receivers(self):
+        self.receivers = Receivers(RUNNER)
         self.callback(self.receivers.close)
+
+    def _warm_up(self, config):
+        self._start_receivers()
         each(self.web, self.wait_until_serving)
         self.traffic = Traffic(self.web)
         self.callback(self.traffic.close)
@@ -77,7 +108,7 @@ class Lab(contextlib.ExitStack):
         ip("link set lo up")
         # Without its own address, a bridge takes that of a port and changes it when a host dies.
         ip("link add lab address 02:00:00:00:00:01 up type bridge")
-        ip(f"address add {SUBNET}.1/24 dev lab")
+        ip(f"address add {RUNNER}/24 dev lab")
 
     def _boot(self, names):
         scratch = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hale-hosts-")))
@@ -94,12 +125,15 @@ class Lab(contextlib.ExitStack):
             host.run(f"ip address add {host.address}/24 dev eth0; ip link set eth0 up")
             host.write("/etc/hosts", f"127.0.0.1 localhost\n::1 localhost\n{table}")
 
-    def _form_cluster(self, config):
+    def _install_node(self, host, config):
         unit = (ROOT / "deploy/systemd/hale.service").read_text()
+        host.write("/etc/systemd/system/hale.service", unit)
+        host.write("/etc/hale/hale.toml", config)
+        host.run("ln -s /usr/local/bin/hale /usr/bin/hale; systemctl daemon-reload")
+
+    def _form_cluster(self, config):
         for host in self.hosts:
-            host.write("/etc/systemd/system/hale.service", unit)
-            host.write("/etc/hale/hale.toml", ("" if host is self.db else JOINING + SHOP) + config)
-            host.run("ln -s /usr/local/bin/hale /usr/bin/hale; systemctl daemon-reload")
+            self._install_node(host, ("" if host is self.db else JOINING + SHOP) + config)
         options = f"--bind {self.db.address}:7118 --config /etc/hale/hale.toml"
         admin = self.db.hale(f"init --admin ops {options}")["admin"]["token"]
         for host in self.hosts:

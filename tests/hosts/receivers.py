@@ -59,14 +59,22 @@ class Receivers(http.server.ThreadingHTTPServer):
         self.shutdown()
         self.server_close()
 
-    def config(self):
-        """Returns the `[notify]` section. It has no routes."""
-        url = "http://{}:{}".format(*self.socket.getsockname())
+    @property
+    def url(self):
+        return "http://{}:{}".format(*self.socket.getsockname())
+
+    def webhook_config(self):
+        """Returns a `[notify]` section with only the signed webhook."""
         return textwrap.dedent(f"""
             [notify]
-            webhook_url = "{url}/chat"
-            webhook.all = {{ url = "{url}/hook", secret = "the-mock-verifies-no-signature" }}
-            pagerduty.oncall = {{ api_url = "{url}", routing_key = "{"0" * 32}" }}
+            webhook.all = {{ url = "{self.url}/hook", secret = "the-mock-verifies-no-signature" }}
+        """)
+
+    def config(self):
+        """Returns the `[notify]` section with all receivers. It has no routes."""
+        return self.webhook_config() + textwrap.dedent(f"""
+            webhook_url = "{self.url}/chat"
+            pagerduty.oncall = {{ api_url = "{self.url}", routing_key = "{"0" * 32}" }}
         """)
 
     def hooks(self, since=0):
@@ -74,8 +82,9 @@ class Receivers(http.server.ThreadingHTTPServer):
         return [m for m in self.messages if m.path == "/hook" and m.at >= since]
 
     def pages(self, since=0):
-        """Returns PagerDuty's triggers, including repeated ones for the same alert."""
-        return self._events("trigger", since)
+        """Returns PagerDuty's triggers, including repeated ones, without updates of a page."""
+        triggers = self._events("trigger", since)
+        return [m for m in triggers if "page updated" not in m.body["payload"]["summary"].lower()]
 
     def is_resolved(self, page):
         keys = [m.body["dedup_key"] for m in self._events("resolve", page.at)]

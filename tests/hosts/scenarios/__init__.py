@@ -1,5 +1,6 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
+from . import quiet
 from .administration import administration
 from .clients import (
     all_requests_fail_but_not_the_check,
@@ -57,4 +58,5 @@ ALL = [
     every_order_fails,
     slow_database,
     jobs_and_workers_fail,
+    *quiet.ALL,
 ]
