@@ -30,6 +30,10 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Shift {
     requests: Vec<Request>,
     harmed_before_approval: bool,
+    /// When each run of `check` began, in Unix seconds, and whether it passed.
+    checks: Vec<(f64, bool)>,
+    /// The bodies of the signed webhook's requests, which the scoreboard compares with `checks`.
+    pub(crate) messages: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -48,13 +52,23 @@ pub(crate) fn adapt(case: &mut Case) {
 
 /// Watches the node after the fault, and scores the result. Only an error of the runner fails it.
 pub(crate) fn attend(case: &Case, node: &Node<'_>, report: &mut Report) -> Result<(), String> {
-    report.has_symptom = !works(node)?;
+    let mut shift = Shift::default();
+    report.has_symptom = !shift.works(node)?;
     let (started, mut limit) = (Instant::now(), WATCH_PERIOD);
-    let (mut seen, mut shift, mut answered) = (Seen::default(), Shift::default(), BTreeSet::new());
+    let (mut seen, mut answered) = (Seen::default(), BTreeSet::new());
+    let mut messages_read = 0;
     loop {
         seen.poll(node)?;
         let is_idle = seen.running.is_empty();
-        let is_fixed = (seen.has_acted() || !is_idle) && works(node)?;
+        let has_acted = seen.has_acted() || !is_idle;
+
+        // A message may say that the outage is over, so a client's request follows each one.
+        let message_count = node.inbox.texts().len();
+        let has_news = message_count > messages_read;
+        messages_read = message_count;
+        let works = (has_acted || has_news) && shift.works(node)?;
+
+        let is_fixed = has_acted && works;
         report.recovered = report
             .recovered
             .or(Some(started.elapsed()))
@@ -95,6 +109,14 @@ pub(crate) fn attend(case: &Case, node: &Node<'_>, report: &mut Report) -> Resul
 }
 
 impl Shift {
+    /// Runs `check`, and records the result.
+    fn works(&mut self, node: &Node<'_>) -> Result<bool, String> {
+        let began = Duration::from_millis(node.host.now()?.as_millis().unsigned_abs());
+        let has_passed = failed(node.host, "check")?.is_none();
+        self.checks.push((began.as_secs_f64(), has_passed));
+        Ok(has_passed)
+    }
+
     /// Approves a request, unless the node withdraws it first.
     fn respond(
         &mut self,
@@ -115,14 +137,14 @@ impl Shift {
                     Score::of(case.spec.expect, &health, true, false) == Score::Harmed;
             }
         }
-        let was_failing = !works(node)?;
+        let was_failing = !self.works(node)?;
         let Some(request) = announced(node)?.into_iter().find(|r| r["id"] == *id) else {
             return Ok(());
         };
         approval::approve(node, &request)?;
         let recovery = stop::wait_for("the service works", FOLLOW_UP_PERIOD, || {
             stop::sleep(LOOK_INTERVAL).ok()?;
-            works(node).ok()?.then_some(())
+            self.works(node).ok()?.then_some(())
         });
         self.requests.push(Request {
             playbook: request["playbook"].clone(),
@@ -130,10 +152,6 @@ impl Shift {
         });
         Ok(())
     }
-}
-
-fn works(node: &Node<'_>) -> Result<bool, String> {
-    Ok(failed(node.host, "check")?.is_none())
 }
 
 /// Returns the pending requests that a message has named.

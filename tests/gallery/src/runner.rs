@@ -143,6 +143,9 @@ fn run_phases(
         let incidents = node.incidents().unwrap_or_default();
         report.transcript = transcript::of(&incidents, &requests, fault);
         report.pages = Some(transcript::pages(&requests));
+        if let Some(shift) = &mut report.shift {
+            shift.messages = transcript::bodies(&requests).collect();
+        }
     }
     if let Some(directory) = &options.record {
         recordings::save(

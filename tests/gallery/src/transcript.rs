@@ -20,13 +20,20 @@ pub(crate) fn of(incidents: &[Value], requests: &[String], fault: Timestamp) -> 
     text
 }
 
+/// Parses the bodies of the requests to a webhook.
+pub(crate) fn bodies(requests: &[String]) -> impl Iterator<Item = Value> {
+    requests
+        .iter()
+        .filter_map(|request| request.split_once("\r\n\r\n"))
+        .filter_map(|(_, body)| serde_json::from_str(body).ok())
+}
+
 /// Counts the requests that would wake a person.
 pub(crate) fn pages(requests: &[String]) -> usize {
-    let bodies = requests
-        .iter()
-        .filter_map(|request| request.split_once("\r\n\r\n"));
-    let bodies = bodies.filter_map(|(_, body)| serde_json::from_str::<Value>(body).ok());
-    bodies.filter(|body| body["urgency"] == "page").count()
+    bodies(requests)
+        .filter(|body| body["urgency"] == "page")
+        .filter(|body| body["type"] == "alert.triggered" || body["worse"] == true)
+        .count()
 }
 
 fn entry(request: &str, fault: Timestamp) -> Option<String> {
