@@ -4,6 +4,7 @@
 //! against the host, and [`classify`] decides, without any I/O. [`servers`] and [`edits`] find out
 //! whether a cause has gone, and [`attempts`] whether a start has been tried since.
 
+mod activation;
 mod attempts;
 mod classify;
 mod containers;
@@ -19,6 +20,8 @@ mod prospect;
 mod quiet_start;
 mod servers;
 mod slow;
+mod telling;
+mod upstream;
 
 pub(crate) use evidence::UNCAUGHT;
 pub use hale_model::cause::Kind;
@@ -68,9 +71,15 @@ pub struct Cause {
     /// A cause that the service logged and that is gone now, such as a port that is free again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cleared: Option<Kind>,
+    /// A line that a page quotes besides `evidence`.
+    #[serde(skip)]
+    pub further_line: Option<String>,
     /// What to expect of a restart.
     #[serde(skip)]
     pub prospect: Prospect,
+    /// Whether the summary says it better than the description of the kind, and replaces that.
+    #[serde(skip)]
+    pub is_stated: bool,
 }
 
 impl Cause {
@@ -97,6 +106,14 @@ impl Cause {
         }
     }
 
+    /// Sets the whole summary.
+    fn stated_as(self, summary: impl Into<String>) -> Self {
+        Self {
+            is_stated: true,
+            ..self.because(summary)
+        }
+    }
+
     fn summarized(mut self) -> Self {
         let detail = Some(self.summary.clone()).filter(|detail| !detail.is_empty());
         let object = self
@@ -107,6 +124,7 @@ impl Cause {
         let port = self.port.map(|port| format!("port {port}"));
         let description = self.kind.description();
         self.summary = match detail.or(object).or(port) {
+            Some(detail) if self.is_stated => excerpt(&detail),
             Some(detail) => excerpt(&format!("{description}: {detail}")),
             None => description.to_owned(),
         };
@@ -174,6 +192,12 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
         }
     }
     cause.prospect = prospect::of(&cause, &evidence);
+    if cause.evidence.is_none() && evidence.health.as_ref().is_some_and(|health| !health.is_up) {
+        let line = facts.target().text("name").and_then(served::telling_line);
+        cause.evidence = line.map(|line| excerpt(&line));
+    }
+    let line = telling::line(&cause, &evidence);
+    cause.further_line = line.map(|line| excerpt(&mask.apply(&line)));
     // A parser may take a part of a password for a host or for a relative path.
     let quoted = (cause.evidence.iter_mut())
         .chain(&mut cause.peer)
@@ -210,6 +234,10 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     let checked_at = health.as_ref().map_or(now, |health| health.began_at);
     // The guards report a snapshot that cannot be read.
     let snapshot = facts.known_good().ok().flatten();
+    let mut lines = log?.all;
+    let telling_line = target.text("name").and_then(served::telling_line);
+    let is_failing = health.as_ref().is_some_and(|health| !health.is_up);
+    log::include(&mut lines, telling_line.filter(|_| is_failing), now);
     Ok(Evidence {
         is_check_unproven: health.as_ref().is_some_and(|health| {
             health.check != super::health::CLIENTS && is_unproven(facts, &health.address)
@@ -219,19 +247,21 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         unit,
         container: super::container::in_place_of_unit(facts).await.cloned(),
         program: program(target).await,
+        absence: crate::boot::absence(target),
         reports_restart_loop: reports(target, "container_failed", Some("restart_loop")),
         service: service?.cloned().unwrap_or_default(),
         health,
         checked_at,
         is_remote,
         answers_itself: target.text("name").is_some_and(served::answers_itself),
+        lost_port: target.text("name").and_then(served::lost_port),
         port: port.cloned(),
         owns_port: target.number("port").is_some()
             && port.is_some_and(|p| p.covers(target.text("host"))),
         is_declared_daemon: target.text("software").is_some()
             || target.settings.get("keep_running") == Some(&true.into()),
         dependencies: dependencies?.cloned().unwrap_or_default(),
-        lines: log?.all,
+        lines,
         was_oom_killed: reports(target, "process_oom_killed", None),
         check_timed_out: reports(target, "check_failed", Some("timeout")),
         check_failed: reports(target, "check_failed", None),

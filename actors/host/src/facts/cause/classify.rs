@@ -28,10 +28,9 @@ pub(super) fn classify(evidence: &Evidence) -> Cause {
     let is_observable = evidence.health.is_some() || has_port;
     let container = evidence.container.as_ref();
     let of_container = container.and_then(|c| super::containers::classify(c, evidence));
-    let mut cause = match (
-        &evidence.unit,
-        of_container.or_else(|| super::programs::classify(evidence)),
-    ) {
+    let of_sockets = || super::activation::of_sockets(evidence.unit.as_ref()?, evidence);
+    let of_manager = of_container.or_else(|| super::programs::classify(evidence));
+    let mut cause = match (&evidence.unit, of_manager.or_else(of_sockets)) {
         (_, Some(cause)) => cause,
         (Some(unit), _) if unit.is_down() => of_stopped_unit(unit, evidence),
         (None, _) if !evidence.service.is_running && is_observable && is_gone(evidence) => {
@@ -42,6 +41,9 @@ pub(super) fn classify(evidence: &Evidence) -> Cause {
         }
         _ => of_running(evidence),
     };
+    if let Some(missing) = super::activation::of_reboot(&cause, evidence) {
+        return missing;
+    }
     if matches!(cause.kind, Kind::Crashed | Kind::Hung | Kind::Erroring) {
         cause.cleared = evidence.cleared();
     }
@@ -216,7 +218,11 @@ fn of_running(evidence: &Evidence) -> Cause {
         return Cause::measured(Kind::Hung).because("its processes are paused");
     }
     let is_up = evidence.health.as_ref().is_some_and(|health| health.is_up);
-    if let Some(unit) = evidence.unit.as_ref().filter(|_| !is_up) {
+    if let Some(unit) = evidence
+        .unit
+        .as_ref()
+        .filter(|u| !is_up || u.loops_behind_socket())
+    {
         if unit.is_crash_looping || unit.history.timed_out && unit.is_changing {
             let cause = evidence
                 .logged(|_| true)
@@ -275,11 +281,13 @@ pub(super) fn outside_cause(evidence: &Evidence) -> Option<Cause> {
         .load
         .upstream
         .clone()
+        .filter(|cause| cause.is_confirmed)
         .or_else(|| evidence.logged(|_| true))
         .or_else(|| peer.map(|peer| dependency_down(peer)))
         .or_else(|| evidence.blocked_by.clone())
         .or_else(|| taken_port(evidence))
         .or_else(|| full_disk(evidence))
+        .or_else(|| evidence.load.upstream.clone())
 }
 
 fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
@@ -318,6 +326,9 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
         Some(Failure::Timeout) => of_silence(evidence),
         Some(Failure::Moved) => Cause::measured(Kind::Moved),
         Some(Failure::Deadlock) => measured(Kind::Hung),
+        Some(Failure::Stalled) => {
+            Cause::suspected(Kind::Unknown).because(message.unwrap_or_default())
+        }
         Some(Failure::RequestsSlow) => Cause::suspected(Kind::Unknown),
         Some(Failure::SomeRequestsFail)
             if evidence.service.is_proxy && health.status > Some(501) =>
@@ -333,6 +344,10 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
         }
         Some(Failure::WrongBody) if !evidence.service.is_proxy => measured(Kind::Erroring),
         Some(Failure::Rejected) => measured(Kind::Busy),
+        Some(Failure::Handshake) => measured(Kind::Erroring),
+        Some(Failure::WrongAnswer) => {
+            Cause::suspected(Kind::Unknown).stated_as(message.unwrap_or_default())
+        }
         Some(Failure::Refused | Failure::NoSocket) => {
             Cause::measured(Kind::Hung).because("it runs but does not listen")
         }
@@ -370,7 +385,7 @@ fn of_silence(evidence: &Evidence) -> Cause {
     let accepts = evidence.port.as_ref().is_none_or(|port| port.backlog == 0);
     if evidence.service.is_proxy && accepts {
         return Cause::suspected(Kind::DependencyDown)
-            .because("the proxy may be waiting for its upstream");
+            .stated_as("the proxy does not respond, and may be waiting for its upstream");
     }
     if evidence.fails_slowly {
         return of_status(500, evidence).because("HTTP status 500, after its check has timed out");
