@@ -225,10 +225,18 @@ fn implied(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> {
     let line = suspect
         .errors(fault)
         .find(|line| mention::of_some_place(suspect, line))?;
-    Some(Tie::new(line).doubted_if(
-        !suspect.locks_out || all.iter().any(Suspect::is_loaded),
-        "the error does not name the path",
-    ))
+
+    // A program may report the failed call in one line, and its path in the next.
+    let mut errors = suspect.errors(fault).chain([fault.summary.as_str()]);
+    let is_named = errors.any(|error| mention::of_path(suspect, error));
+    let is_blocked = suspect.locks_out || is_named && suspect.change.part == Part::Directory;
+    let has_rival = all.iter().any(Suspect::is_loaded);
+    let doubt = match (is_named, has_rival) {
+        (false, _) => "the error does not name the path",
+        (true, true) => "the error does not show which change is the cause",
+        (true, false) => "the service's account may still have access to the path",
+    };
+    Some(Tie::new(line).doubted_if(!is_blocked || has_rival, doubt))
 }
 
 /// The test rejects the configuration without naming a changed file.

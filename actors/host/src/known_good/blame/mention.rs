@@ -92,7 +92,14 @@ pub(crate) fn contains_path(line: &str, path: &str) -> bool {
     let is_name = |c: char| c.is_alphanumeric() || "_-@".contains(c);
     line.match_indices(path).any(|(at, _)| {
         let (before, after) = (&line[..at], &line[at + path.len()..]);
-        !before.ends_with(|c| is_name(c) || c == '/' || c == '.')
+
+        // A path may be written as a URL, and `/var/run` is a link to `/run`.
+        let before = match before.strip_suffix("/var") {
+            Some(start) if path.starts_with("/run/") => start,
+            _ => before,
+        };
+        let is_url = path.starts_with('/') && before.ends_with("://");
+        (is_url || !before.ends_with(|c| is_name(c) || c == '/' || c == '.'))
             && !after.trim_start_matches('.').starts_with(is_name)
     })
 }

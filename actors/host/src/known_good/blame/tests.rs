@@ -267,6 +267,24 @@ fn permissions_are_tied_only_by_a_denial_at_or_below_their_path() {
 }
 
 #[test]
+fn a_missing_directory_is_named_by_any_error_and_in_any_spelling() {
+    let gone = || suspect(Part::Directory, "/run/spool");
+    let failed = "error: bind on unix socket: No such file or directory";
+    for (more, expected) in [
+        ("error: is another server on /run/spool/a.sock?", "tied"),
+        ("error: cannot serve unix:///run/spool/a.sock", "tied"),
+        ("error: cannot serve /var/run/spool/a.sock", "tied"),
+        ("error: cannot serve /srv/run/spool/a.sock", "doubted"),
+        ("error: giving up", "doubted"),
+    ] {
+        let mut fault = fault(Cause::MissingFile, failed);
+        fault.errors.push((Timestamp::from_secs(101), more.into()));
+        check(&[gone()], &fault, expected);
+        check(&[gone(), release()], &fault, "doubted -");
+    }
+}
+
+#[test]
 fn new_values_are_masked_and_names_are_not() {
     let edit = Edit::between("", "PEPPER=x9/k2", &Default::default());
     assert_eq!(edit.mask("bad PEPPER 'x9/k2'."), "bad PEPPER '***/***'.");
