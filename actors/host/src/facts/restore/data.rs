@@ -39,7 +39,10 @@ impl Planner<'_> {
         } in deploys
         {
             let data = delta.left.iter().chain(&tree.data);
-            let data = data.filter(|name| !known_good::is_code(name.as_ref()));
+            // The row `scope` judges a program that was changed separately, whatever its name is.
+            let kept = &delta.context.kept;
+            let data =
+                data.filter(|name| !known_good::is_code(name.as_ref()) && !kept.contains(name));
             places.extend(data.map(|name| (tree::at(root, name), tree.named_by.clone())));
         }
         deploys

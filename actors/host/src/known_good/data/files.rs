@@ -65,7 +65,9 @@ fn find<T>(
             .any(|root| root.starts_with(path) || path.starts_with(root))
     };
     let places = known.places.iter().filter(|(path, place)| {
-        place.purpose == Purpose::Data && !(place.is_directory && has_code(path))
+        // A script that the service may write to is recorded as a place too.
+        let is_release = (place.is_directory || layout::is_code(path)) && has_code(path);
+        place.purpose == Purpose::Data && !is_release
     });
     let places = places
         .filter_map(|(path, _)| Some((path.clone(), known.origins.get(path)?.named_by.clone())));
