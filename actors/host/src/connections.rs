@@ -2,7 +2,7 @@
 
 use crate::facts::{self, Facts, blocking};
 use crate::proc::net::{self, TcpSocket, TcpState};
-use crate::proc::{self, sockets};
+use crate::proc::{self, sockets, unix_diag};
 use crate::{ReadError, proxy_config, systemd};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,6 +14,8 @@ const MAX_DESCRIPTORS: usize = 1024;
 const MAX_ADDRESSES: usize = 64;
 /// Longer than the interval of health checks, which make an idle service use its dependencies.
 const WATCH_DURATION: Duration = Duration::from_millis(2200);
+/// A socket is opened, connected and accepted within this time, unless its server is busy.
+const CONNECT_PERIOD: Duration = Duration::from_millis(100);
 const WATCH_INTERVAL: Duration = Duration::from_millis(1);
 /// The time that one watch may spend on listing sockets.
 const WATCH_BUDGET: Duration = Duration::from_millis(200);
@@ -31,11 +33,11 @@ pub struct Connections {
     pub peers: BTreeSet<String>,
     /// What it is configured to forward to.
     pub upstreams: BTreeSet<String>,
-    /// Whether it is neither a proxy nor a database.
+    /// Whether it is neither a proxy nor a database, or is a web server that runs scripts.
     pub is_application: bool,
 }
 
-/// Reads the services, in their order. With `watches`, it also waits about 2 s for the TCP connections
+/// Reads the services, in their order. With `watches`, it also waits about 2 s for the connections
 /// that applications open for a single request.
 ///
 /// # Errors
@@ -49,19 +51,20 @@ pub async fn read(services: &[Facts], watches: bool) -> Result<Vec<Connections>,
         return Ok(all);
     }
     let mut all = blocking(move || sample(&mut all, watches).map(|()| all)).await??;
-    let paths = all
-        .iter()
-        .flat_map(|service| &service.listens)
-        .filter(|a| a.starts_with('/'));
-    let paths = BTreeSet::from_iter(paths.cloned());
+    let paths = socket_paths(&all);
     if all.len() > 1 && !paths.is_empty() {
-        // Only `ss` shows the other end of a Unix socket.
         match Box::pin(sockets::all(facts::tool::runner())).await {
             Ok(ends) => add_unix_peers(&mut all, &paths, &ends),
             Err(error) => tracing::debug!(%error, "cannot list the Unix connections"),
         }
     }
     Ok(all)
+}
+
+/// Returns the Unix sockets on which the services listen.
+fn socket_paths(all: &[Connections]) -> BTreeSet<String> {
+    let addresses = all.iter().flat_map(|service| &service.listens);
+    addresses.filter(|a| a.starts_with('/')).cloned().collect()
 }
 
 async fn describe(facts: &Facts) -> Result<Connections, ReadError> {
@@ -83,11 +86,13 @@ async fn describe(facts: &Facts) -> Result<Connections, ReadError> {
         None => BTreeSet::new(),
     };
     let software = facts::service::identify(target);
+    let known = facts.known_good().ok().flatten();
+    let has_scripts = known.is_some_and(|known| known.has_scripts_with_a_database());
     Ok(Connections {
         pids,
         port: facts::port::number(target).await,
         upstreams,
-        is_application: !software.is_proxy && !software.is_backend,
+        is_application: (!software.is_proxy || has_scripts) && !software.is_backend,
         ..Connections::default()
     })
 }
@@ -105,21 +110,28 @@ fn sample(all: &mut [Connections], watches: bool) -> Result<(), ReadError> {
             .extend(bound.map(|path| path.display().to_string()));
         service.add(&table, &inodes);
     }
+    let paths = socket_paths(all);
     let mut applications = Vec::from_iter(
         all.iter_mut()
             .filter(|s| s.is_application && !s.pids.is_empty()),
     );
     if watches && !applications.is_empty() {
-        watch(&mut applications)?;
+        watch(&mut applications, paths)?;
     }
     Ok(())
 }
 
 /// Lists the sockets whenever their number changes and an application has a new one.
-fn watch(applications: &mut [&mut Connections]) -> Result<(), ReadError> {
+fn watch(applications: &mut [&mut Connections], paths: BTreeSet<String>) -> Result<(), ReadError> {
     let (began, mut spent, mut count) = (Instant::now(), Duration::ZERO, net::tcp_count()?);
     let mut known = BTreeSet::from_iter(applications.iter().flat_map(|a| a.inodes()));
+    let mut unix = UnixWatch {
+        paths,
+        known: known.clone(),
+        ..UnixWatch::default()
+    };
     while began.elapsed() < WATCH_DURATION && spent < WATCH_BUDGET {
+        unix.step(applications)?;
         if std::mem::replace(&mut count, net::tcp_count()?) == count {
             #[allow(clippy::disallowed_methods, reason = "this runs on a blocking thread")]
             std::thread::sleep(WATCH_INTERVAL);
@@ -138,6 +150,51 @@ fn watch(applications: &mut [&mut Connections]) -> Result<(), ReadError> {
         spent += reading.elapsed();
     }
     Ok(())
+}
+
+/// Follows the applications' new sockets to the services that accept them on a Unix socket.
+#[derive(Default)]
+struct UnixWatch {
+    /// Where the services listen.
+    paths: BTreeSet<String>,
+    /// The number of sockets on the host.
+    count: u64,
+    known: BTreeSet<u64>,
+    /// The new sockets without a server yet: the application, the inode, and when it appeared.
+    pending: Vec<(usize, u64, Instant)>,
+    spent: Duration,
+}
+
+impl UnixWatch {
+    fn step(&mut self, applications: &mut [&mut Connections]) -> Result<(), ReadError> {
+        if self.paths.is_empty() || self.spent >= WATCH_BUDGET {
+            return Ok(());
+        }
+        let count = net::socket_count()?;
+
+        let began = Instant::now();
+        if std::mem::replace(&mut self.count, count) != count {
+            for (index, application) in applications.iter().enumerate() {
+                let new = application.inodes().into_iter();
+                let new = new.filter(|inode| self.known.insert(*inode));
+                self.pending.extend(new.map(|inode| (index, inode, began)));
+            }
+        }
+
+        self.pending.retain(|(index, inode, seen_at)| {
+            let Some(path) = unix_diag::server_of(*inode) else {
+                return seen_at.elapsed() < CONNECT_PERIOD;
+            };
+            if let Some(application) = applications.get_mut(*index)
+                && self.paths.contains(&path)
+            {
+                application.peers.insert(path);
+            }
+            false
+        });
+        self.spent += began.elapsed();
+        Ok(())
+    }
 }
 
 /// Only the sockets of watched services count, which leaves out the journal and D-Bus.
@@ -195,6 +252,32 @@ impl Connections {
 mod tests {
     use super::*;
     use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn a_short_connection_to_the_unix_socket_of_a_service_is_seen() {
+        use std::os::unix::net::{UnixListener, UnixStream};
+        let directory = tempfile::tempdir().unwrap();
+        let paths = ["db.sock", "journal.sock"].map(|name| directory.path().join(name));
+        let listeners = paths
+            .each_ref()
+            .map(|path| UnixListener::bind(path).unwrap());
+        let watched = BTreeSet::from([paths[0].display().to_string()]);
+        let mut application = Connections {
+            pids: vec![std::process::id() as i32],
+            ..Connections::default()
+        };
+        let mut watch = UnixWatch {
+            paths: watched.clone(),
+            ..UnixWatch::default()
+        };
+
+        let _clients = paths
+            .each_ref()
+            .map(|path| UnixStream::connect(path).unwrap());
+        let _accepted = listeners.each_ref().map(|one| one.accept().unwrap());
+        watch.step(&mut [&mut application]).unwrap();
+        assert_eq!(application.peers, watched);
+    }
 
     #[test]
     fn a_server_is_a_peer_and_a_client_is_not() {

@@ -28,6 +28,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 pub mod tree;
+pub(crate) mod unheld;
 mod versions;
 mod watch;
 

@@ -21,6 +21,7 @@ pub(crate) mod fuzz;
 pub mod kernel_log;
 pub mod links;
 pub mod mounts;
+pub(crate) mod namespace;
 pub mod net;
 mod process;
 pub mod requests;
@@ -28,6 +29,7 @@ pub(crate) mod sock_diag;
 pub mod sockets;
 pub mod sysctl;
 pub mod system;
+pub(crate) mod unix_diag;
 pub mod usage;
 
 pub use descriptor::{Descriptor, DescriptorInfo, fd_link};

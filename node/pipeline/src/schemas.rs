@@ -48,14 +48,12 @@ fn may_be_a_store(address: &str, service: Option<&str>) -> bool {
 
 impl Context {
     pub(super) fn connect_schemas(self: &Arc<Self>) {
-        let (map, context) = (Arc::downgrade(&self.map), Arc::downgrade(self));
+        let finder = Arc::downgrade(self);
+        let context = Arc::downgrade(self);
         self.known_good.store.connect(Servers {
             addresses: port(move |service: ServiceName| {
-                let all = map
-                    .upgrade()
-                    .into_iter()
-                    .flat_map(|map| map.dependencies(&service));
-                std::future::ready(all.map(|dependency| dependency.address).collect())
+                let all = finder.upgrade().map(|own| own.addresses_of(&service));
+                std::future::ready(all.unwrap_or_default())
             }),
             read: port(move |addresses: BTreeSet<String>| {
                 let mut tasks = JoinSet::new();
@@ -75,6 +73,26 @@ impl Context {
                 }
             }),
         });
+    }
+
+    /// Returns what a service uses. A server that runs its scripts is replaced by what that uses.
+    fn addresses_of(&self, service: &ServiceName) -> BTreeSet<String> {
+        let latest = |name: &ServiceName| self.known_good.store.latest(name).ok().flatten();
+        let own = latest(service).unwrap_or_default();
+        let config = self.deps.config.current();
+        let names = config.executor.services.keys();
+        let runners =
+            names.filter(|name| latest(name).is_some_and(|one| one.runs_scripts_of(&own)));
+        let runners = Vec::from_iter(runners);
+
+        let is_runner =
+            |one: &ServiceRef| one.host == self.deps.host && runners.contains(&&one.service);
+        let users = runners.iter().copied().chain([service]);
+        users
+            .flat_map(|name| self.map.dependencies(name))
+            .filter(|dependency| !dependency.target.service().is_some_and(is_runner))
+            .map(|dependency| dependency.address)
+            .collect()
     }
 
     async fn store_behind(&self, address: String) -> Stores {

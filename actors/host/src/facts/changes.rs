@@ -1,10 +1,13 @@
 //! `facts.changes`: how the service differs from its last known good state.
 
-use super::{Facts, Read};
-use crate::known_good::{self, blame};
+use super::text::excerpt;
+use super::{Facts, Read, log, restore};
+use crate::known_good::unheld::{self, Failure};
+use crate::known_good::{self, Snapshot, blame};
 use hale_model::Timestamp;
-use hale_model::change::{Change, Skipped};
-use serde::Serialize;
+use hale_model::change::{Change, Skipped, State};
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 
 /// What has [changed](changes.md) about the service. It is absent until Hale has seen it healthy.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -25,6 +28,16 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
     let mut items = Box::pin(known_good::differences(facts)).await?;
     Box::pin(blame::annotate(facts, &mut items)).await;
     let mask = known_good::mask(facts).await;
+
+    if let Some(failure) = Box::pin(failure(facts, &snapshot)).await {
+        let mut more = Box::pin(unheld::find(facts, failure, &items)).await;
+        for evidence in more.iter_mut().filter_map(|item| item.evidence.as_mut()) {
+            *evidence = excerpt(&mask.apply(evidence));
+        }
+        items.extend(more);
+        items.sort_by_key(|change| (change.state == State::Good, Reverse(change.at)));
+    }
+
     for evidence in items.iter_mut().filter_map(|item| item.evidence.as_mut()) {
         *evidence = hale_model::redact::output(&mask.apply(evidence)).into_owned();
     }
@@ -33,4 +46,30 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
         items,
         skipped: snapshot.skipped.clone(),
     }))
+}
+
+/// Describes the incident, if there is one.
+async fn failure(facts: &Facts, known: &Snapshot) -> Option<Failure> {
+    let began_at = Timestamp::deserialize(&facts.target().incident["began_at"]).ok();
+    let began_at = began_at.or(log::opened_at(facts.target()))?;
+
+    let unit = facts.unit().await.ok().flatten();
+    let looping =
+        unit.filter(|unit| unit.crashed_on_start || unit.is_crash_looping || unit.hit_start_limit);
+    let crash = looping.and_then(|unit| {
+        let mut ends = unit.history.ends.iter();
+        ends.find(|(at, _)| *at > known.started_at)
+    });
+
+    let has_crashed_once = looping.is_none() && unit.is_some_and(|unit| unit.is_down());
+    let mut errors = vec![];
+    if !has_crashed_once && let Ok(Some(log)) = facts.log().await {
+        let lines = restore::errors(&log.all, looping.is_some()).into_iter();
+        errors.extend(lines.map(|(_, text)| text).chain(log.frames.clone()));
+    }
+    Some(Failure {
+        began_at,
+        looping_since: crash.and_then(|(at, has_failed)| has_failed.then_some(*at)),
+        errors,
+    })
 }

@@ -12,6 +12,7 @@ mod safety;
 mod scope;
 mod suspects;
 
+pub(super) use fault::errors;
 pub(crate) use safety::Safety;
 pub use safety::{Answer, Question, Row};
 

@@ -178,8 +178,8 @@ fn find_trees(
     // A FastCGI server gets the paths of its scripts from the web server.
     if found
         .program
-        .as_ref()
-        .is_some_and(|program| layout::name(program).starts_with("php-"))
+        .as_deref()
+        .is_some_and(layout::is_script_runner)
     {
         scan.mentioned.extend(
             store

@@ -17,9 +17,10 @@ use super::scan::Scan;
 use super::{Snapshot, Store, layout};
 use crate::clients::is_server;
 use crate::facts::{Facts, blocking};
-use crate::{ReadError, proc};
+use crate::{ReadError, address, proc};
 use hale_model::pattern::Pattern;
 use hale_model::port::Port;
+use hale_model::products::roles;
 use hale_model::{Digest, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +40,12 @@ static SQL_URL: Pattern =
 static SQL_SETTING: Pattern = Pattern::new(
     r"\b(postgres|mysql|mariadb|mssql|sqlserver|oracle)[\w+]*://|\bjdbc:|\b(pgsql|mysql):host|backends\.(postg|mysql|oracle)|adapter: *(postg|mysql|trilogy)|\b(db_?host|pghost|pgdatabase|dbname)\b",
 );
-static SQL_LIBRARY: Pattern = Pattern::new(r"/(libpq|libmysqlclient|libmariadb)[.-]");
+static SQL_LIBRARY: Pattern =
+    Pattern::new(r"/(libpq|libmysqlclient|libmariadb|mysqli|pdo_mysql)[.-]");
+/// A setting with the literal name of a database's host: in quotes, or alone on a line.
+static SQL_HOST: Pattern = Pattern::new(
+    r#"\b(?:db_?host|pghost)(?:["']? *(?:,|=>?|:) *["']([\w.-]+)["':]|=([\w.-]+)(?::\d+)?\s*$)"#,
+);
 
 /// The schemas of a service's databases by their places, or why one cannot be read.
 pub type Schemas = BTreeMap<String, Result<Schema, Unreadable>>;
@@ -57,7 +63,7 @@ impl<T: Into<String>> From<T> for Unreadable {
 
 /// How the node finds and reads the SQL servers that a service uses.
 pub struct Servers {
-    /// Returns the addresses that a service has been seen to use.
+    /// Returns the addresses that a service, or a server that runs its scripts, has been seen to use.
     pub addresses: Port<ServiceName, BTreeSet<String>>,
     /// Reads those of the addresses that are SQL servers, and names the other stores.
     pub read: Port<BTreeSet<String>, Stores>,
@@ -83,6 +89,19 @@ pub(super) fn is_driver(directory: &str) -> bool {
     layout::is_in(DRIVERS, layout::name(directory.as_ref()))
 }
 
+fn names_a_remote_server(line: &str) -> bool {
+    let is_remote = |host: &&str| *host != "localhost" && !host.starts_with("127.");
+    SQL_HOST.groups(line).iter().any(is_remote)
+}
+
+/// Returns whether the addresses show a local socket, and nothing that could be a remote SQL server.
+/// One pool of workers can serve several sites, so the local database may be another site's.
+fn lacks_a_remote_server(addresses: &BTreeSet<String>) -> bool {
+    let is_sql =
+        |one: &String| address::split(one).is_some_and(|(_, port)| roles::is_sql_port(port));
+    addresses.iter().any(|one| one.starts_with('/')) && !addresses.iter().any(is_sql)
+}
+
 /// What a snapshot knows of the service's databases.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -91,6 +110,8 @@ pub struct Databases {
     pub(super) named: BTreeSet<String>,
     /// What shows that it uses an SQL server.
     pub(super) sign: Option<String>,
+    /// The settings that name an SQL server on another host, without a URL.
+    pub(super) remote_sign: Option<String>,
     /// The settings that refer to another kind of store.
     pub(crate) store_sign: Option<String>,
     /// The object that holds each schema, as it was when the release was first seen to work.
@@ -127,6 +148,9 @@ impl Databases {
                 .filter(|line| SQL_SETTING.matches(line))
             {
                 found.sign.get_or_insert_with(|| place.clone());
+                if names_a_remote_server(line) {
+                    found.remote_sign.get_or_insert_with(|| place.clone());
+                }
                 if let [product, host, port @ ..] = &SQL_URL.groups(line)[..]
                     && found.named.len() < MAX_ADDRESSES
                 {
@@ -170,7 +194,20 @@ impl Snapshot {
         if let Some(servers) = store.servers() {
             all.extend((servers.addresses)(service.clone()).await);
         }
+        let runners = self.runners(store, service);
+        for runner in &runners {
+            all.extend(&runner.databases.named | &runner.peers);
+        }
+        for runner in &runners {
+            all = &all - &runner.listens;
+        }
         &all - &self.listens
+    }
+
+    /// Returns the snapshots of the servers that run the service's scripts, and so hold their connections.
+    fn runners(&self, store: &Store, service: &ServiceName) -> Vec<std::sync::Arc<Self>> {
+        let others = store.others(service).into_iter();
+        others.filter(|other| other.runs_scripts_of(self)).collect()
     }
 
     /// Reads the current schemas of the service's servers and SQLite files.
@@ -179,17 +216,33 @@ impl Snapshot {
         store: &Store,
         service: &ServiceName,
     ) -> Result<Stores, ReadError> {
+        let addresses = self.database_addresses(store, service).await;
+        let is_only_local = lacks_a_remote_server(&addresses);
         let mut stores = match store.servers() {
-            Some(servers) => (servers.read)(self.database_addresses(store, service).await).await,
+            Some(servers) => (servers.read)(addresses).await,
             None => Stores::default(),
         };
+
+        let runners = self.runners(store, service);
+        let known = || runners.iter().chain([self]).map(|one| &one.databases);
+        stores.others.extend(runners.iter().filter_map(|runner| {
+            let sign = runner.databases.store_sign.as_ref()?;
+            Some(format!("a store that {sign} names"))
+        }));
+
+        // A database that Hale has not found must not count as unchanged.
         let all = &mut stores.schemas;
-        let sign = self
-            .databases
-            .sign
-            .as_ref()
-            .or(self.trees.values().find_map(|tree| tree.driver.as_ref()));
-        if let Some(sign) = sign.filter(|_| all.is_empty()) {
+        let driver = self.trees.values().find_map(|tree| tree.driver.as_ref());
+        let sign = match all.is_empty() {
+            true => known()
+                .filter_map(|one| one.sign.as_ref())
+                .next_back()
+                .or(driver),
+            false => known()
+                .find_map(|one| one.remote_sign.as_ref())
+                .filter(|_| is_only_local),
+        };
+        if let Some(sign) = sign {
             all.insert(
                 "its SQL database".into(),
                 Err(format!(

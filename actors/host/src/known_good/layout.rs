@@ -13,6 +13,11 @@ const SHARED: &str = "/ /bin /boot /etc /etc/default /etc/pki /etc/ssl /etc/ssl/
 const SETTINGS: &str = "conf cfg cnf config ini env toml properties hcl vcl acl";
 const CODE: &str = "py js mjs cjs ts rb ru php pl sh lua jar war dll";
 const KEYS: &str = "pem key crt cer p12 pfx jks keytab";
+/// The directories whose entries are people's home directories.
+const HOMES: &str = "/home /var/home /usr/home /export/home";
+/// What an account keeps beside its code, and no deploy brings: keys, logins and mail.
+const PRIVATE: &str = ".aws .git-credentials .gnupg .kube .maildir .my.cnf .netrc .password-store \
+    .pgpass .ssh .sshkeys Maildir";
 /// Extensions of what editors, package managers and restores leave beside a file.
 const LEFTOVERS: &str =
     "bak old orig swp swx tmp new save rpmnew rpmsave pyc lock pid sock db sqlite";
@@ -43,6 +48,28 @@ pub(crate) fn is_shared(path: &Path) -> bool {
     SHARED
         .split_ascii_whitespace()
         .any(|d| path == Path::new(d))
+}
+
+pub(super) fn is_home(path: &Path) -> bool {
+    let parent = path.parent().and_then(Path::to_str);
+    parent.is_some_and(|parent| is_in(HOMES, parent))
+}
+
+/// Returns whether a tree ignores the entries with this name.
+pub(super) fn is_private(name: &str) -> bool {
+    is_in(PRIVATE, name) || name.starts_with('.') && name.ends_with("_history")
+}
+
+/// Returns whether a file in a home directory is a key, a store of secrets or mail. A tree keeps
+/// only its digest.
+pub(super) fn is_personal(path: &Path) -> bool {
+    let name = name(path);
+    let mut words = name.split(['.', '-', '_']);
+    let is_secret = is_key(path) && name.contains("key")
+        || has_extension(path, "p12 pfx jks keytab kdbx gpg eml mbox")
+        || is_in("id_rsa id_ecdsa id_ed25519 mbox", name)
+        || words.any(|word| is_in("cred credentials secret secrets", word)) && !is_code(path);
+    is_secret && (is_below(path, HOMES) || path.starts_with("/root"))
 }
 
 /// Returns whether a path can be part of a snapshot.
@@ -94,6 +121,11 @@ pub(super) fn is_read_per_request(path: &Path) -> bool {
     has_extension(path, "php")
 }
 
+/// Returns whether a program gets the paths of its scripts from a web server.
+pub(super) fn is_script_runner(program: &Path) -> bool {
+    name(program).starts_with("php-")
+}
+
 pub(crate) fn is_code(path: &Path) -> bool {
     has_extension(path, CODE)
 }
@@ -133,5 +165,25 @@ pub(super) fn purpose(path: &Path) -> Purpose {
         Purpose::Log
     } else {
         Purpose::Data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_secrets_and_mail_in_a_home_are_personal_and_code_is_not() {
+        for (path, expected) in [
+            ("/home/ann/bot/tls/privkey.pem", true),
+            ("/home/ann/.meter/flows_cred.json", true),
+            ("/root/bot/inbox.mbox", true),
+            ("/var/home/ann/bot/id_ed25519", true),
+            ("/home/ann/bot/secrets.py", false),
+            ("/home/ann/bot/ca.pem", false),
+            ("/srv/bot/tls/privkey.pem", false),
+        ] {
+            assert_eq!(is_personal(path.as_ref()), expected, "{path}");
+        }
     }
 }

@@ -127,6 +127,18 @@ impl Snapshot {
         })
     }
 
+    /// Returns whether this is a FastCGI server that runs the scripts of a web server.
+    pub fn runs_scripts_of(&self, server: &Self) -> bool {
+        let is_runner = |of: &Self| of.program.as_deref().is_some_and(layout::is_script_runner);
+        let mut live = server.trees.iter().filter(|(_, tree)| tree.is_live);
+        is_runner(self) && !is_runner(server) && live.any(|(root, _)| self.trees.contains_key(root))
+    }
+
+    /// Returns whether requests run scripts that may connect to a database.
+    pub(crate) fn has_scripts_with_a_database(&self) -> bool {
+        self.databases.sign.is_some() && self.trees.values().any(|tree| tree.is_live)
+    }
+
     /// Returns whether a file in a code tree is configuration.
     pub(crate) fn holds_settings(&self, path: &Path) -> bool {
         let file = self.files.get(path);

@@ -4,6 +4,7 @@
 //! A process can forge its command line, environment and name, so what they lead to is read with
 //! the rights of its account.
 
+mod launch;
 mod owners;
 
 use super::layout::{self, is_in};
@@ -101,11 +102,12 @@ pub(super) fn find(target: &Target, running: &Running) -> Found {
     found.add_supervisor(target, running);
     let account = running.main().and_then(|main| author(main.pid));
     found.add_settings(target, &account.clone().unwrap_or_default());
+    let is_managed = running.unit.is_some() || crate::manager::Managed::program(target).is_some();
     for process in running.main().into_iter().chain(&running.server) {
-        found.add_process(
-            process.pid,
-            running.unit.is_some() || crate::manager::Managed::program(target).is_some(),
-        );
+        found.add_process(process.pid, is_managed);
+    }
+    if is_managed {
+        found.add_loaded(running);
     }
     if let Some(account) = account {
         found.add_conventions(target, running, account);
@@ -172,8 +174,12 @@ impl Found {
         let directory = unit.get("WorkingDirectory").trim_start_matches(['!', '-']);
         let directory = Path::new("/").join(directory);
         self.add_code_directory(&directory, &by);
-        for command in unit.all("ExecStart") {
-            self.add_command(command_line(command), &directory, &by);
+        let search = unit
+            .list("Environment")
+            .find_map(|one| one.strip_prefix("PATH="));
+        for command in unit.all("ExecStart").map(command_line) {
+            self.add_command(command, &directory, &by);
+            self.add_launched(command, search.unwrap_or(launch::DEFAULT_PATH), &by);
         }
         for variable in unit.list("Environment") {
             self.add_variable(variable.trim_matches('"'), &directory, &by);
@@ -285,7 +291,13 @@ impl Found {
                 self.sources.add(link, Role::CodeDirectory, by);
             }
         }
-        self.sources.add(directory, Role::CodeDirectory, by);
+
+        // A home directory also has its owner's scripts and notes.
+        let role = match layout::is_home(directory) {
+            true => Role::MixedDirectory,
+            false => Role::CodeDirectory,
+        };
+        self.sources.add(directory, role, by);
         self.add_place(directory, None, by);
     }
 
@@ -354,7 +366,10 @@ impl Found {
             return is_settings && found.is_file();
         }
         if found.is_dir() {
-            if path::is_file(path.join("pyvenv.cfg")) {
+            let has_dependencies = ["pyvenv.cfg", "node_modules"]
+                .iter()
+                .any(|name| path::metadata(path.join(name)).is_ok());
+            if has_dependencies && !layout::is_home(&path) {
                 self.sources.add(&path, Role::CodeDirectory, by);
             }
             self.sources.add(&path, Role::MixedDirectory, by);

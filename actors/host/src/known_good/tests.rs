@@ -5,6 +5,8 @@ mod recording;
 mod reverts;
 mod storage;
 mod trees;
+mod unheld;
+mod unused;
 
 use super::adopt::Loads;
 use super::capture::Capture;
@@ -20,6 +22,8 @@ use std::path::PathBuf;
 struct Host {
     directory: tempfile::TempDir,
     store: Store,
+    /// Whether a good change keeps the earlier snapshot, as the recorder does.
+    awaits_clients: bool,
 }
 
 fn shop() -> ServiceName {
@@ -35,7 +39,11 @@ impl Host {
     fn new() -> Self {
         let directory = tempfile::TempDir::with_prefix("host-").unwrap();
         let store = Store::open(directory.path().join("store"));
-        let host = Self { directory, store };
+        let host = Self {
+            directory,
+            store,
+            awaits_clients: false,
+        };
         host.write("etc/shop.conf", "port 80\ninclude d/*.conf\n");
         host.write("releases/41/shop.py", "import a\n");
         host.write("logs/shop.log", "");
@@ -89,6 +97,9 @@ impl Host {
         // The edits that follow are newer than this start, however coarse the file system's clock is.
         capture.scan.state.started_at = Timestamp::from_secs(1);
         self.store.keep_edits(&shop(), capture.edits);
+        if self.awaits_clients {
+            self.store.await_clients(&shop(), &good, now(), now());
+        }
         self.store
             .adopt(&shop(), capture.scan.state, capture.scan.contents, good);
     }

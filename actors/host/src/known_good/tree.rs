@@ -7,13 +7,15 @@ mod describe;
 mod extent;
 pub(super) mod git;
 mod history;
+mod outline;
 mod roots;
 mod versions;
 mod walk;
 
-pub(crate) use classify::{is_dependency, package_of};
+pub(crate) use classify::{dependency_directory, is_dependency, package_of};
 pub use delta::{Delta, Step};
 pub(crate) use extent::{MAX_BURST_GAP, MAX_DEPLOY_PERIOD};
+pub(super) use outline::written_at;
 pub(super) use roots::find as roots;
 
 use super::store::objects::Need;
@@ -61,6 +63,8 @@ pub struct Tree {
     pub(super) gap: Option<String>,
     /// A client of an SQL database that is among its dependencies.
     pub(super) driver: Option<String>,
+    /// The documents that the service rarely writes, each with the time of its content.
+    pub(super) documents: BTreeMap<String, Timestamp>,
     /// The paths that a deploy is most likely to touch.
     sentinels: Vec<String>,
 }
@@ -192,11 +196,12 @@ impl Tree {
                 Some((state, ..)) if gap.is_some() || is_stored(state) => state.clone(),
                 _ => {
                     let (state, file) = self.state(root, name, stat);
+                    let is_personal = !is_dependency(name) && layout::is_personal(&at(root, name));
                     let stored = file.and_then(|file| match state.content().zip(file) {
-                        Some((digest, file)) => {
+                        Some((digest, file)) if !is_personal => {
                             store.objects().put(&digest, file, stat.size, Need::Copy)
                         }
-                        None => Ok(()),
+                        _ => Ok(()),
                     });
                     gap = gap.or(stored.err().map(|why| {
                         format!(
@@ -232,7 +237,7 @@ impl Tree {
         Ok(())
     }
 
-    fn is_data(&self, name: &str) -> bool {
+    pub(super) fn is_data(&self, name: &str) -> bool {
         !self.data.is_empty() && walk::lineage(name).any(|above| self.data.contains(above))
     }
 }

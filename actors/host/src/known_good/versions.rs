@@ -1,11 +1,13 @@
 //! Reads the version of a service's package and the image and settings of its container.
 
 use super::running::Running;
+use super::snapshot::changed_at;
 use super::{Snapshot, compare, layout, sources};
 use crate::container::{Container, Reference, named_in};
-use crate::facts::{Facts, Tool};
+use crate::facts::{Facts, Tool, blocking};
+use crate::path;
 use hale_model::ServiceName;
-use hale_model::change::{Change, Part, State};
+use hale_model::change::{Change, Kind, Part, State};
 use std::path::Path;
 
 async fn first_line(tool: Tool, arguments: &[&str]) -> Option<String> {
@@ -107,6 +109,41 @@ pub(super) async fn changes(
         found.extend(changes.into_iter().map(|change| Change { state, ..change }));
     }
     found
+}
+
+/// Reports the package of a snapshot's program if both are gone.
+pub(super) async fn removal(service: &ServiceName, old: &Snapshot) -> Option<Change> {
+    let (program, known) = old.program.as_ref().zip(old.package.as_ref())?;
+    let owned = program.clone();
+    let removed_at = move || {
+        let directory = path::metadata(owned.parent()?).ok()?;
+        path::is_absent(&owned).then(|| changed_at(&directory))
+    };
+    let at = blocking(removed_at).await.ok()??;
+
+    // A package manager that does not respond has not said that the package is gone.
+    let name = known.split(' ').next()?;
+    let status = ["--showformat=${db:Status-Status}", "--", name];
+    let is_installed = match Box::pin(Tool::DpkgShow.run(&status)).await {
+        Ok(shown) => shown.stdout == "installed",
+        Err(_) => {
+            let arguments = ["--", program.to_str()?];
+            Box::pin(Tool::RpmOwner.run(&arguments)).await.ok()?.exit == Some(0)
+        }
+    };
+
+    let change = compare::change(
+        service,
+        PACKAGE.0,
+        PACKAGE.1,
+        &format!("{known} was removed"),
+    );
+    (!is_installed).then_some(Change {
+        at,
+        kind: Kind::Removed,
+        state: State::Unverified,
+        ..change
+    })
 }
 
 pub(super) fn replaced_at(program: &Path, changes: &[Change]) -> Option<hale_model::Timestamp> {

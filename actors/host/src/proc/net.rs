@@ -62,6 +62,14 @@ pub fn tcp_count() -> Result<u64, ReadError> {
         .sum())
 }
 
+/// Returns the number of sockets of all families.
+pub(crate) fn socket_count() -> Result<u64, ReadError> {
+    const PATH: &str = "/proc/net/sockstat";
+    let text = file::text(PATH)?;
+    let count = text.split_ascii_whitespace().nth(2).unwrap_or_default();
+    count.parse().map_err(|e| ReadError::malformed(PATH, e))
+}
+
 /// Returns an ID that only the processes in this network namespace of this kernel share.
 pub fn stack_id() -> Result<String, ReadError> {
     let (boot, namespace) = (
@@ -76,6 +84,16 @@ pub fn listeners() -> Result<Vec<TcpSocket>, ReadError> {
     let mut all = sock_diag::list(sock_diag::LISTENING).map_or_else(tcp_table, Ok)?;
     all.retain(|socket| socket.state == TcpState::Listen);
     Ok(all)
+}
+
+/// Returns the TCP connections that only the peer has closed, if the kernel has sock_diag(7).
+pub(crate) fn half_closed() -> Option<Vec<TcpSocket>> {
+    sock_diag::list(1 << TcpState::CloseWait as u32)
+}
+
+/// Returns whether the kernel has sock_diag(7) for TCP. Asking also loads its modules.
+pub(crate) fn has_diagnostics() -> bool {
+    sock_diag::list(sock_diag::LISTENING).is_some()
 }
 
 /// Returns the sockets that listen on a port.
@@ -94,8 +112,10 @@ pub fn has_clients(listener: SocketAddr) -> Result<bool, ReadError> {
     };
     Ok(tcp()?.iter().any(|socket| {
         let (local, remote) = (socket.local_address, socket.remote_address);
+        let is_probe = || crate::tcp::is_own(local, remote) || crate::tcp::is_own(remote, local);
         socket.state != TcpState::Listen
             && (is_it(local) || local.ip() == remote.ip() && is_it(remote))
+            && !is_probe()
     }))
 }
 
@@ -132,6 +152,14 @@ pub fn udp_drops(address: std::net::SocketAddr) -> Option<u64> {
 
 /// Returns the ports of the UDP sockets that receive from any sender, by inode.
 pub fn unconnected_udp_ports() -> Result<HashMap<u64, u16>, ReadError> {
+    let all = unconnected_udp()?.into_iter();
+    Ok(all
+        .map(|(inode, address)| (inode, address.port()))
+        .collect())
+}
+
+/// Returns the addresses of the same sockets.
+pub(crate) fn unconnected_udp() -> Result<HashMap<u64, SocketAddr>, ReadError> {
     let failed = |e| ReadError::procfs("the UDP sockets", e);
     let mut all = procfs::net::udp().map_err(failed)?;
     all.extend(
@@ -141,10 +169,7 @@ pub fn unconnected_udp_ports() -> Result<HashMap<u64, u16>, ReadError> {
             .unwrap_or_default(),
     );
     all.retain(|socket| socket.remote_address.port() == 0);
-    Ok(all
-        .iter()
-        .map(|s| (s.inode, s.local_address.port()))
-        .collect())
+    Ok(all.iter().map(|s| (s.inode, s.local_address)).collect())
 }
 
 /// Returns whether a process is seen to have one of the sockets open. Only root sees the

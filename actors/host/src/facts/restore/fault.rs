@@ -75,8 +75,10 @@ pub(super) async fn observe(
         Kind::Starting | Kind::Busy | Kind::Maintenance | Kind::Stopped | Kind::Finished => false,
         _ => {
             is_unhealthy
-                || unit
-                    .is_some_and(|unit| unit.is_down() || unit.is_crash_looping && health.is_none())
+                || unit.is_some_and(Unit::loops_behind_socket)
+                || unit.is_some_and(|unit| {
+                    unit.is_down() && !unit.is_idle() || unit.is_crash_looping && health.is_none()
+                })
         }
     };
     let tried = incident["tags"]["tried_in_vain"]
@@ -135,9 +137,11 @@ pub(super) async fn observe(
     let is_running = service.is_running && !is_looping;
     let is_visible =
         Managed::of(facts.target()).is_some() || facts.target().text("pid_file").is_some();
-    let is_answer = failure == Some(FailureKind::WrongBody)
-        || health
-            .is_some_and(|health| health.is_up || health.status.is_some_and(|status| status < 500));
+    let is_answer = matches!(
+        failure,
+        Some(FailureKind::WrongBody | FailureKind::WrongAnswer)
+    ) || health
+        .is_some_and(|health| health.is_up || health.status.is_some_and(|status| status < 500));
     Ok(Fault {
         may_serve: is_running && is_failing && is_answer,
         is_provokable: is_running
@@ -147,6 +151,7 @@ pub(super) async fn observe(
                     FailureKind::SomeRequestsFail
                         | FailureKind::RequestsSlow
                         | FailureKind::NewErrors
+                        | FailureKind::Stalled
                 )
             ),
         has_failing_client: name.is_some_and(|name| store.has_failing_client(name)),
@@ -238,7 +243,7 @@ async fn failed_manager(latest: &Snapshot, cause: Kind) -> Result<Option<String>
 }
 
 /// Returns the error messages: the service's newest first, and then systemd's.
-fn errors(lines: &[Line], has_exited: bool) -> Vec<(Timestamp, String)> {
+pub(in crate::facts) fn errors(lines: &[Line], has_exited: bool) -> Vec<(Timestamp, String)> {
     let mut lines = Vec::from_iter(lines.iter().rev());
     lines.sort_by_key(|line| line.author == Author::Systemd);
     // A failing service repeats itself, with other times and IDs.

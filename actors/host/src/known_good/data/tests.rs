@@ -267,3 +267,24 @@ fn a_schema_that_is_too_large_to_send_keeps_its_outline() {
     assert!(large.gap_since(&large).unwrap().contains("1 MB"));
     assert!(large.change_since(&schema("name", "name")).is_some());
 }
+
+#[test]
+fn a_local_socket_does_not_stand_for_a_server_that_a_setting_places_elsewhere() {
+    for (line, expected) in [
+        ("define('DB_HOST', 'db.example.net:3306');", true),
+        ("PGHOST=10.0.0.7", true),
+        ("'dbhost' => 'sql-1',", true),
+        (
+            "define('DB_HOST', 'localhost:/run/mysqld/mysqld.sock');",
+            false,
+        ),
+        ("DB_HOST=127.0.0.1", false),
+        ("DB_HOST = os.environ['DB_HOST']", false),
+    ] {
+        assert_eq!(super::names_a_remote_server(line), expected, "{line}");
+    }
+
+    let lacks = |all: &str| super::lacks_a_remote_server(&all.split(' ').map(Into::into).collect());
+    assert!(lacks("/run/db.sock 192.0.2.1:443"));
+    assert!(!lacks("/run/db.sock 192.0.2.1:3306"));
+}

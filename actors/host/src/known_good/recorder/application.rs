@@ -55,36 +55,39 @@ impl Recorder {
             tree.named_as = new.named_as;
             tree.data.extend(new.data);
             let (store, path) = (self.store.clone(), root.clone());
-            let reason =
-                match blocking(move || tree.record(&store, &path, worked_at).map(|()| tree)).await?
-                {
-                    Ok(mut tree) => {
-                        if known.map(|known| known.deployed_at) != Some(tree.deployed_at) {
-                            tree.package = versions::package(&root).await;
-                        }
-                        if known.map(|known| known.manifest) != Some(tree.manifest) {
-                            let store = self.store.clone();
-                            blocking(move || store.collect_garbage()).await?;
-                        }
-                        let is_whole = tree.gap.is_none();
-                        next.skipped
-                            .retain(|file| !is_whole || !Path::new(&file.path).starts_with(&root));
-                        tree.watch(&root, Arc::make_mut(&mut self.files));
-                        next.trees
-                            .entry(root.clone())
-                            .insert_entry(tree)
-                            .get()
-                            .gap
-                            .clone()
+            let started_at = next.started_at;
+            let record = move || {
+                tree.note_documents(&path, started_at, read_at);
+                tree.record(&store, &path, worked_at).map(|()| tree)
+            };
+            let reason = match blocking(record).await? {
+                Ok(mut tree) => {
+                    if known.map(|known| known.deployed_at) != Some(tree.deployed_at) {
+                        tree.package = versions::package(&root).await;
                     }
-                    Err(error) => {
-                        // The snapshot must not pair the earlier code with the settings of this release.
-                        if next.taken_at != old.taken_at {
-                            next.trees.remove(&root);
-                        }
-                        Some(error.to_string())
+                    if known.map(|known| known.manifest) != Some(tree.manifest) {
+                        let store = self.store.clone();
+                        blocking(move || store.collect_garbage()).await?;
                     }
-                };
+                    let is_whole = tree.gap.is_none();
+                    next.skipped
+                        .retain(|file| !is_whole || !Path::new(&file.path).starts_with(&root));
+                    tree.watch(&root, Arc::make_mut(&mut self.files));
+                    next.trees
+                        .entry(root.clone())
+                        .insert_entry(tree)
+                        .get()
+                        .gap
+                        .clone()
+                }
+                Err(error) => {
+                    // The snapshot must not pair the earlier code with the settings of this release.
+                    if next.taken_at != old.taken_at {
+                        next.trees.remove(&root);
+                    }
+                    Some(error.to_string())
+                }
+            };
             let path = redact::text(&root.to_string_lossy()).into_owned();
             next.skipped.extend(reason.map(|reason| Skipped {
                 path,

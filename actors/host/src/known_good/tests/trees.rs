@@ -146,6 +146,20 @@ fn an_account_gets_neither_a_copy_nor_a_restore_through_a_tree_that_it_names() {
 }
 
 #[test]
+fn a_tree_holds_no_keys_logins_or_mail_of_its_account() {
+    let host = Host::new();
+    for name in [".ssh/id_rsa", ".pgpass", "Maildir/new/1", ".bash_history"] {
+        host.write(&format!("app/{name}"), "private");
+    }
+    recorded(&host);
+    assert_eq!(
+        [&b"private"[..], b"old"]
+            .map(|text| host.store.objects().has(&hale_model::Digest::of(text))),
+        [false, true]
+    );
+}
+
+#[test]
 fn a_dependency_is_described_by_its_versions() {
     let host = Host::new();
     let install = |version: &str| {

@@ -22,7 +22,7 @@ pub(crate) fn is_dependency(name: &str) -> bool {
 }
 
 /// Returns the outermost directory of dependencies on a path, as far as its name shows.
-pub(super) fn dependency_directory(name: &str) -> Option<&str> {
+pub(crate) fn dependency_directory(name: &str) -> Option<&str> {
     let ends = name
         .match_indices('/')
         .map(|(at, _)| at)

@@ -41,11 +41,10 @@ fn is_project(directory: &Resolved) -> bool {
 /// Returns whether a path can be one application's own.
 fn is_eligible(path: &Path, is_live: bool) -> bool {
     let is_system = layout::is_packaged(path) && !(is_live && path.starts_with("/usr/share"));
-    let is_home = path.parent() == Some(Path::new("/home"));
     layout::is_recordable(path)
         && !layout::is_shared(path)
         && !is_system
-        && !is_home
+        && !layout::is_home(path)
         && !layout::is_below(path, "/etc /run /boot /snap /nix")
 }
 

@@ -5,7 +5,7 @@ use super::extent::{self, Written};
 use super::walk::{Listing, lineage};
 use super::{Manifest, Step, Tree, git, history};
 use crate::known_good::snapshot::changed_at;
-use crate::known_good::{Attributes, Goal};
+use crate::known_good::{Attributes, Goal, layout};
 use hale_model::{Digest, Timestamp};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -39,8 +39,10 @@ impl Versions<'_> {
         let is_data = |name: &String| {
             self.tree.is_data(name) || lineage(name).any(|above| self.new.data.contains(above))
         };
+        // The manifest of an earlier release may have private files.
+        let is_listed = |name: &String| !is_data(name) && !name.split('/').any(layout::is_private);
         let removed = (self.old.files.keys())
-            .filter(|name| !self.new.files.contains_key(*name) && !is_data(name));
+            .filter(|name| !self.new.files.contains_key(*name) && is_listed(name));
         let names = self.new.files.keys().chain(removed);
         names.filter_map(|name| self.examine(name)).collect()
     }

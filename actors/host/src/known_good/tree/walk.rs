@@ -133,6 +133,7 @@ impl Listing {
             };
             if tree.data.contains(&name)
                 || last.ends_with(".hale-tmp")
+                || layout::is_private(&last)
                 || found.is_dir() && layout::is_in(DERIVED, &last)
             {
                 continue;
