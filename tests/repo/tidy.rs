@@ -248,11 +248,13 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/programs.rs",
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
+    "host/src/health/answers/store.rs",
     "host/src/known_good/store/disk.rs",
     "host/src/known_good/store/objects.rs",
     "executor/src/actions/kept.rs",
     "executor/src/actions/command/transient/channel.rs",
     "telemetry/src/receivers/access.rs",
+    "telemetry/src/sources/clients/sensor/memory.rs",
     "telemetry/src/sources/journal/sensor/position.rs",
     "telemetry/src/sources/kubernetes/sensor/credentials.rs",
     "telemetry/src/sources/logs/sensor/positions.rs",

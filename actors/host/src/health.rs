@@ -1,11 +1,11 @@
 //! One attempt of a health check. The sensor and `facts.health` share it, so they always agree.
 
+pub mod answers;
 mod fitness;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod handshake;
 mod http;
-pub(crate) mod learned;
 mod mismatch;
 mod ownership;
 mod passive;
@@ -78,6 +78,9 @@ pub enum FailureKind {
     RequestsSlow,
     Deadlock,
     NewErrors,
+    Stalled,
+    Handshake,
+    WrongAnswer,
     Other,
 }
 
@@ -107,6 +110,9 @@ impl FailureKind {
             Self::RequestsSlow => "requests_slow",
             Self::Deadlock => "deadlock",
             Self::NewErrors => "new_errors",
+            Self::Stalled => "stalled",
+            Self::Handshake => "handshake",
+            Self::WrongAnswer => "wrong_answer",
             Self::Other => "other",
         }
     }

@@ -1,25 +1,41 @@
 //! Measures whether the clients of a service are served, although its checks pass or it has none.
 //!
-//! A [`Watch`] reads the service's access logs and, for a worker, its input and its errors. What it
-//! finds fails like a check: the sensor reports it, and `facts.health` returns it. So incidents,
-//! verification and snapshots rest on one verdict. It can never show that a service works.
+//! A [`Watch`] reads the service's access logs, its [`Flow`] and, for a worker, its input and its
+//! errors. What it finds fails like a check: the sensor reports it, and `facts.health` returns it. So
+//! incidents, verification and snapshots rest on one verdict. It can never show that a service works.
 
+mod backlog;
+mod closings;
 mod coverage;
 mod echo;
+mod exchanges;
+mod flow;
 mod formats;
+mod habit;
 mod line;
 mod logs;
+mod messages;
+mod peers;
+mod queues;
 mod requests;
+mod signs;
+mod usual;
 mod watch;
 mod worker;
 
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 
+pub use closings::Closings;
+pub use flow::{Flow, Learned};
+pub use queues::RedisServer;
 pub use requests::Rates;
+pub use signs::telling_line;
+pub(crate) use signs::{Evidence, lost_port, note_deviation};
 pub use watch::Watch;
 
-use crate::health::Failure;
+use crate::health::{Failure, FailureKind, answers};
+use hale_model::Digest;
 use hale_model::sync::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -29,6 +45,10 @@ use std::time::{Duration, Instant};
 pub const CHECK_SUFFIX: &str = ":clients";
 /// How long a finding counts.
 const TTL: Duration = Duration::from_secs(10);
+/// A poll counts the requests of up to this long before it.
+const POLL_LAG: Duration = Duration::from_secs(2);
+/// Requests that were counted this recently belong to the current poll.
+const POLL_OVERLAP: Duration = Duration::from_secs(3);
 /// Limit on the text of one log that a poll reads. Beyond it, the lines are a sample.
 const MAX_POLL_BYTES: usize = 256 << 10;
 
@@ -39,11 +59,15 @@ static SERVICES: Mutex<BTreeMap<String, Shared>> = Mutex::new(BTreeMap::new());
 struct Shared {
     /// Its lines in the journal or syslog since the last poll.
     lines: String,
+    /// The output of its container since then.
+    output: String,
     /// Whether a check fails. Its requests then add nothing.
     is_down: bool,
     finding: Option<Finding>,
     /// When a failure was last returned for it.
     failed_at: Option<Instant>,
+    /// The last poll in which most of its clients were served.
+    served_at: Option<Instant>,
     /// The served and the other requests of the latest polls.
     outcomes: Vec<(Instant, [f64; 2])>,
     /// The failed requests in its access log or, without one, the errors in its other logs.
@@ -72,6 +96,15 @@ pub fn take_line(service: &str, line: &str) {
     }
 }
 
+/// Passes on a line that a service's container has written to its engine's log.
+pub fn take_output(service: &str, line: &str) {
+    if let Some(shared) = lock(&SERVICES).get_mut(service)
+        && shared.output.len() + line.len() < MAX_POLL_BYTES
+    {
+        shared.output.extend([line.trim_end(), "\n"]);
+    }
+}
+
 /// Records whether one of a service's checks fails.
 pub fn set_down(service: &str, is_down: bool) {
     if let Some(shared) = lock(&SERVICES).get_mut(service) {
@@ -81,7 +114,13 @@ pub fn set_down(service: &str, is_down: bool) {
 
 fn count(service: &str, at: Instant, outcomes: [f64; 2]) {
     let mut services = lock(&SERVICES);
-    let all = &mut services.entry(service.into()).or_default().outcomes;
+    let shared = services.entry(service.into()).or_default();
+    let [served, others] = outcomes;
+    if served > others {
+        shared.served_at = Some(at);
+    }
+
+    let all = &mut shared.outcomes;
     all.retain(|(earlier, _)| at - *earlier < TTL);
     all.push((at, outcomes));
 }
@@ -95,7 +134,33 @@ pub(crate) fn recent(service: &str) -> Option<u8> {
     (served + others > 0.0).then(|| (100.0 * served / (served + others)).ceil() as u8)
 }
 
-fn is_down(service: &str) -> bool {
+/// Returns whether a service has served clients within a period that ends now, or `None` if it has
+/// never been seen to serve any.
+pub(crate) fn has_served_within(service: &str, period: Duration) -> Option<bool> {
+    let served_at = lock(&SERVICES).get(service)?.served_at?;
+    Some(served_at.elapsed() + POLL_LAG < period)
+}
+
+/// Records that its connections show a client that was served.
+fn set_served(service: &str) {
+    lock(&SERVICES).entry(service.into()).or_default().served_at = Some(Instant::now());
+}
+
+/// Returns whether its access log, or that of its proxy, had requests at the latest poll.
+fn has_new_requests(service: &str) -> bool {
+    lock(&SERVICES).get(service).is_some_and(|shared| {
+        let mut polls = shared.outcomes.iter();
+        polls.any(|(at, counts)| at.elapsed() < POLL_OVERLAP && *counts != [0.0; 2])
+    })
+}
+
+/// Returns a hash that stays the same in every release, so that it can be stored.
+fn stable_hash(bytes: &[u8]) -> u32 {
+    let [a, b, c, d, ..] = *Digest::of(bytes).as_bytes();
+    u32::from_le_bytes([a, b, c, d])
+}
+
+pub(crate) fn is_down(service: &str) -> bool {
     lock(&SERVICES)
         .get(service)
         .is_some_and(|shared| shared.is_down)
@@ -117,9 +182,27 @@ fn findings(service: &str) -> Vec<Option<Failure>> {
         .collect()
 }
 
+/// Returns whether a check or one kind of evidence shows a failure by itself.
+fn is_explained(service: &str) -> bool {
+    is_down(service)
+        || findings(service).iter().any(Option::is_some)
+        || answers::failure(service).is_some()
+}
+
 /// Returns how a service fails its clients, if it does.
 pub fn failure(service: &str) -> Option<Failure> {
-    let failure = findings(service).into_iter().flatten().next()?;
+    failure_beside(service, None)
+}
+
+/// Returns the same, given the failure of a probe that has just run.
+pub(crate) fn failure_beside(service: &str, probed: Option<Failure>) -> Option<Failure> {
+    // An access log says more than a probe about the requests that get a response.
+    let probed = probed.or_else(|| answers::failure(service));
+    let is_silent =
+        |failure: &Failure| failure.status.is_none() && failure.kind != FailureKind::WrongAnswer;
+    let logged = findings(service).into_iter().flatten().next();
+    let found = probed.clone().filter(is_silent).or(logged).or(probed);
+    let failure = found.or_else(|| signs::failure(service).filter(|_| !is_down(service)))?;
     lock(&SERVICES).entry(service.into()).or_default().failed_at = Some(Instant::now());
     Some(failure)
 }
@@ -134,5 +217,5 @@ pub(crate) fn has_recovered(service: &str) -> bool {
 
 /// Returns whether it has begun to, so that its state must not be recorded as good.
 pub fn is_in_doubt(service: &str) -> bool {
-    !findings(service).is_empty()
+    !findings(service).is_empty() || signs::has_deviation(service) || answers::is_in_doubt(service)
 }

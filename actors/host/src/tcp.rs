@@ -5,16 +5,39 @@
 //! reset instead. It still finds a closed port, a firewall, a lost route and a full accept queue.
 
 use futures_util::FutureExt;
+use hale_model::sync::lock;
 use rustix::net::sockopt::{set_socket_linger, set_tcp_quickack};
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use tokio::net::{TcpSocket, ToSocketAddrs, lookup_host};
+use tokio::net::{TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
 
 /// Linux delays the ACK for 200 ms. After that the server has the connection, and a reset would be
 /// an error to more servers than an orderly close.
 const MAX_RESET_DELAY: Duration = Duration::from_millis(180);
+const MAX_OWN_CONNECTIONS: usize = 512;
+
+/// The client's and the server's port of the latest connections from [`connect`].
+static OWN: Mutex<VecDeque<[u16; 2]>> = Mutex::new(VecDeque::new());
+
+/// Opens a connection that is not counted among the server's clients.
+pub(crate) async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    if let (Ok(client), Ok(server)) = (stream.local_addr(), stream.peer_addr()) {
+        let mut own = lock(&OWN);
+        own.truncate(MAX_OWN_CONNECTIONS - 1);
+        own.push_front([client.port(), server.port()]);
+    }
+    Ok(stream)
+}
+
+/// Returns whether [`connect`] has recently opened a connection between these ports.
+pub(crate) fn is_own(client: SocketAddr, server: SocketAddr) -> bool {
+    lock(&OWN).contains(&[client.port(), server.port()])
+}
 
 /// Returns the first of a name's addresses that accepts connections. The caller sets the timeout.
 ///

@@ -11,6 +11,10 @@ pub const PLACEHOLDER: &str = "<*>";
 pub const MAX_TEMPLATE_BYTES: usize = 300;
 /// The template of the lines that arrive while the table is full.
 pub const OVERFLOW: &str = "<lines of other kinds>";
+/// The maximum length of a wording.
+const MAX_WORDS: usize = 16;
+const DATE_WORDS: &str =
+    "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat Sun";
 
 /// Returns the template of a message.
 pub fn template(message: &str) -> String {
@@ -41,6 +45,25 @@ pub fn template(message: &str) -> String {
     }
     truncate(&mut out, MAX_TEMPLATE_BYTES);
     out
+}
+
+/// Returns the first plain words of a message's template, without names, addresses, paths and dates.
+/// The lines that one statement of a program writes mostly have the same wording.
+pub fn wording(message: &str) -> String {
+    // JSON and logfmt quote the message itself.
+    let is_structured = message.starts_with('{') || message.contains("=\"");
+    let template = match is_structured {
+        true => template(&message.replace('"', " ")),
+        false => template(message),
+    };
+
+    let is_plain = |word: &&str| {
+        let is_date = word.len() == 3 && DATE_WORDS.contains(word);
+        !word.is_empty() && !is_date && word.chars().all(|c| c.is_alphabetic() || "-_".contains(c))
+    };
+    let words = template.split(|c| is_delimiter(c) && !"<>".contains(c));
+    let words = words.map(|word| word.trim_end_matches([':', '.', '!']));
+    Vec::from_iter(words.filter(is_plain).take(MAX_WORDS)).join(" ")
 }
 
 /// Truncates a string to at most `max` bytes, at a character boundary.
@@ -216,6 +239,31 @@ mod tests {
             ),
         ] {
             assert_eq!(template(message), want);
+        }
+    }
+
+    #[test]
+    fn a_wording_ignores_names_and_dates_but_not_the_outcome() {
+        let same = [
+            [
+                "Login: user=<ines>, session=<iCWzNS9yOWuaAQAA2HxiFQ>",
+                "Login: user=<ole>, session=<+BnnFTJyOWuaAQAA2HxiFQ>",
+            ],
+            ["31 Jan 23:59:59 - saved /a/b", "1 Feb 00:00:01 - saved /c"],
+        ];
+        let different = [
+            [
+                "DB5DA590: to=<a@b.example>, delay=0.01, status=sent",
+                "DB5DA590: to=<a@b.example>, delay=0.01, status=deferred",
+            ],
+            [r#"{"msg":"job done"}"#, r#"{"msg":"job queued"}"#],
+            [r#"at=1 msg="job done""#, r#"at=1 msg="job queued""#],
+        ];
+        for [one, other] in same {
+            assert_eq!(wording(one), wording(other));
+        }
+        for [one, other] in different {
+            assert_ne!(wording(one), wording(other));
         }
     }
 

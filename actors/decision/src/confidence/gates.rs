@@ -587,7 +587,7 @@ fn provoked(g: &GateInput<'_>) -> Option<Gate> {
         let cause = e.fields.get("cause").and_then(|cause| cause.as_str());
         matches!(
             cause,
-            Some("some_requests_fail" | "requests_slow" | "new_errors")
+            Some("some_requests_fail" | "requests_slow" | "new_errors" | "stalled")
         )
     };
     let mut measured = g

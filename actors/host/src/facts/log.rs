@@ -8,7 +8,9 @@ use super::{Facts, Read, Target, blocking, journal};
 use crate::ReadError;
 use crate::container::{Container, State};
 use crate::journal::Query;
+use crate::manager::{Managed, Supervisor};
 use hale_model::Timestamp;
+use hale_model::log_meaning::without_time;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 
@@ -115,6 +117,18 @@ pub async fn recent(facts: &Facts, limit: usize) -> Result<Vec<(Timestamp, Strin
         .collect())
 }
 
+/// Adds a line that explains a failure, unless the log has it. It may be older than the log's period.
+pub(super) fn include(lines: &mut Vec<Line>, text: Option<String>, at: Timestamp) {
+    let is_new = |text: &String| {
+        let undated = without_time(text);
+        !CLIENT_TEXT.matches(text) && lines.iter().all(|line| without_time(&line.text) != undated)
+    };
+    if let Some(text) = text.filter(is_new) {
+        let author = Author::Service;
+        lines.push(Line { at, author, text });
+    }
+}
+
 /// Returns the log as it was after the health check, which may cause new lines.
 pub(super) async fn after_check(facts: &Facts) -> Result<Log, ReadError> {
     facts.health().await?;
@@ -141,7 +155,7 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     sources.files.extend(service.logs.clone());
     let (in_files, in_journal, in_container) = tokio::join!(
         blocking(move || sources.read(since)),
-        journal_lines(unit, since),
+        journal_lines(journal_query(unit, target), since),
         container_lines(container, since)
     );
     let mut logs = vec![in_journal?, in_container];
@@ -190,11 +204,20 @@ fn period_start(
         .max(started.unwrap_or_default())
 }
 
-async fn journal_lines(unit: Option<&Unit>, since: Timestamp) -> Result<Vec<Line>, ReadError> {
-    let Some(unit) = unit else {
+/// Selects the lines of a system unit, or those that an account has logged for a unit of its own.
+fn journal_query(unit: Option<&Unit>, target: &Target) -> Option<Query> {
+    let query = Query::latest(MAX_LINES).this_boot();
+    if let Some(Managed::Program(Supervisor::User(uid), name)) = Managed::program(target) {
+        let account = format!("_UID={uid}");
+        return Some(query.matching(&[&account, &format!("_SYSTEMD_USER_UNIT={name}")]));
+    }
+    Some(query.unit(&unit?.name))
+}
+
+async fn journal_lines(query: Option<Query>, since: Timestamp) -> Result<Vec<Line>, ReadError> {
+    let Some(query) = query else {
         return Ok(vec![]);
     };
-    let query = Query::latest(MAX_LINES).this_boot().unit(&unit.name);
     let entries = journal().readable_entries(&query, "MESSAGE,_PID").await;
     let mut lines = vec![];
     for entry in entries? {

@@ -15,6 +15,8 @@ const CONFIG_TEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum Tool {
     /// `rabbitmqctl eval` with the expression in `rabbitmq.erl`. An argument is data for it.
     RabbitmqReport,
+    /// `rabbitmqctl eval` with the expression in `rabbitmq_queues.erl`
+    RabbitmqQueues,
     /// `systemctl show`
     SystemctlShow,
     /// `dpkg-query --search`
@@ -39,6 +41,12 @@ impl Tool {
     fn prefix(self) -> &'static [&'static str] {
         match self {
             Self::RabbitmqReport => &["rabbitmqctl", "-q", "eval", include_str!("rabbitmq.erl")],
+            Self::RabbitmqQueues => &[
+                "rabbitmqctl",
+                "-q",
+                "eval",
+                include_str!("rabbitmq_queues.erl"),
+            ],
             Self::SystemctlShow => &["systemctl", "show"],
             Self::DpkgSearch => &["dpkg-query", "--search"],
             Self::DpkgShow => &["dpkg-query", "--show"],
@@ -70,7 +78,9 @@ impl Tool {
         }
         // Erlang finds its cookie through `HOME`.
         let runner = match self {
-            Self::RabbitmqReport => runner().env(crate::command::inherited_env()),
+            Self::RabbitmqReport | Self::RabbitmqQueues => {
+                runner().env(crate::command::inherited_env())
+            }
             _ => runner(),
         };
         Ok(runner.run(&argv).await?)

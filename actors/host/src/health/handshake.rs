@@ -31,7 +31,7 @@ pub(super) async fn check(address: &str, protocol: Protocol) -> Result<(), Failu
         if unanswered >= MAX_UNANSWERED && !unanswered.is_multiple_of(RETRY_CHECKS) {
             return port::check(address).await.map(|()| vec![]);
         }
-        let mut stream = TcpStream::connect(address).await?;
+        let mut stream = crate::tcp::connect(address).await?;
         Ok(response(&mut stream, protocol).await)
     };
     let result: Result<Vec<u8>, Failure> = exchange.await;

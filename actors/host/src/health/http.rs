@@ -22,7 +22,7 @@ pub const MAX_SEARCHED_BYTES: usize = 1 << 20;
 /// How much of an error response's body is kept.
 const MAX_BODY_BYTES: usize = 8192;
 /// How long the caller waits for that body after the status.
-const BODY_TIMEOUT: Duration = Duration::from_millis(300);
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the rest of a response is read. An endless one occupies a worker for this time.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -51,7 +51,7 @@ pub(super) struct Exchange {
 
 impl Exchange {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let stream = TcpStream::connect(self.request.endpoint()).await?;
+        let stream = crate::tcp::connect(self.request.endpoint()).await?;
         lock(&self.seen).has_connected = true;
         let stream = self.secure(stream).await?;
         self.over(stream).await.map_err(|failure| Failure {
@@ -147,7 +147,7 @@ fn expired() -> Failure {
 }
 
 /// Returns the failure for an unexpected status.
-fn unexpected(status: u16, options: &Options) -> Option<Failure> {
+pub(super) fn unexpected(status: u16, options: &Options) -> Option<Failure> {
     let is_success = (200..400).contains(&status);
     let passes = options.expect_status.map_or(is_success, |s| s == status);
     let message = || format!("it answers with HTTP status {status}");
@@ -175,7 +175,10 @@ async fn search(response: &mut Response, text: &[u8], body: &mut Vec<u8>) -> io:
 }
 
 /// Reads the rest in the background. Returns the body's beginning, and a signal of its end.
-fn drain(response: Response, body: Vec<u8>) -> (Arc<Mutex<Vec<u8>>>, oneshot::Receiver<()>) {
+pub(super) fn drain(
+    response: Response,
+    body: Vec<u8>,
+) -> (Arc<Mutex<Vec<u8>>>, oneshot::Receiver<()>) {
     let (body, (reading, ended)) = (Arc::new(Mutex::new(body)), oneshot::channel::<()>());
     let shared = Arc::clone(&body);
     let keep = move |part: &[u8]| {

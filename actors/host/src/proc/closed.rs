@@ -10,6 +10,7 @@ use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType};
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 /// The bits of `SKNLGRP_INET_TCP_DESTROY` and `SKNLGRP_INET6_TCP_DESTROY`.
 const GROUPS: u32 = 0b101;
@@ -19,6 +20,8 @@ const MAX_MESSAGES: usize = 8192;
 const ATTRIBUTES: usize = 88;
 const INET_DIAG_INFO: u16 = 2;
 /// Offsets in `struct tcp_info`.
+const LAST_DATA_SENT: usize = 44;
+const LAST_DATA_RECEIVED: usize = 52;
 const BYTES_ACKED: usize = 120;
 const BYTES_RECEIVED: usize = 128;
 const BYTES_SENT: usize = 200;
@@ -34,7 +37,21 @@ pub(crate) struct Closed {
     pub(crate) bytes_received: u64,
 }
 
+/// The same for a reader that keeps only counts. Every kernel with these events has its fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(crate) local: SocketAddr,
+    pub(crate) peer: SocketAddr,
+    /// This and the next counter include 1 for a FIN.
+    pub(crate) bytes_acked: u64,
+    pub(crate) bytes_received: u64,
+    /// The time since data was last sent, or else since the connection began.
+    pub(crate) sent_ago: Duration,
+    pub(crate) received_ago: Duration,
+}
+
 /// A subscription to the connections that close in this network namespace.
+#[derive(Debug)]
 pub(crate) struct Subscription(OwnedFd);
 
 impl Subscription {
@@ -52,9 +69,18 @@ impl Subscription {
     /// Returns those since the last call, without waiting, and whether that is all of them. The kernel
     /// drops what exceeds the buffer.
     pub(crate) fn drain(&self) -> (Vec<Closed>, bool) {
+        self.read(MAX_MESSAGES, parse)
+    }
+
+    /// Like [`Self::drain`], for at most `limit` connections.
+    pub(crate) fn drain_totals(&self, limit: usize) -> (Vec<Totals>, bool) {
+        self.read(limit, parse_totals)
+    }
+
+    fn read<T>(&self, limit: usize, parse: fn(&[u8]) -> Option<T>) -> (Vec<T>, bool) {
         let mut is_complete = true;
         let (mut all, mut buffer) = (vec![], [0_u8; 2048]);
-        for _ in 0..MAX_MESSAGES {
+        for _ in 0..limit {
             match net::recv(&self.0, &mut buffer[..], RecvFlags::DONTWAIT) {
                 Ok((length, _)) => match buffer.get(..length).and_then(parse) {
                     Some(closed) => all.push(closed),
@@ -80,6 +106,21 @@ pub(super) fn parse(message: &[u8]) -> Option<Closed> {
         bytes_sent: counter(BYTES_SENT)?,
         bytes_acked: counter(BYTES_ACKED)?,
         bytes_received: counter(BYTES_RECEIVED)?,
+    })
+}
+
+pub(super) fn parse_totals(message: &[u8]) -> Option<Totals> {
+    let (local, peer) = addresses(message)?;
+    let info = tcp_info(message.get(ATTRIBUTES..)?)?;
+    let counter = |at| field(info, at).map(u64::from_ne_bytes);
+    let age = |at| field(info, at).map(|ms| Duration::from_millis(u32::from_ne_bytes(ms).into()));
+    Some(Totals {
+        local,
+        peer,
+        bytes_acked: counter(BYTES_ACKED)?,
+        bytes_received: counter(BYTES_RECEIVED)?,
+        sent_ago: age(LAST_DATA_SENT)?,
+        received_ago: age(LAST_DATA_RECEIVED)?,
     })
 }
 

@@ -33,6 +33,7 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn feed(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
+    assert!(closed::parse(bytes).is_none() || closed::parse_totals(bytes).is_some());
     if let Some(closed) = closed::parse(bytes) {
         assert!(closed.peer.parse::<std::net::SocketAddr>().is_ok());
     }

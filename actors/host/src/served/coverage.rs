@@ -1,40 +1,64 @@
 //! Says what Hale sees of a service, what it would miss, and which setting closes that gap.
 
-use super::{Watch, logs};
+use super::Watch;
+use super::logs::{self, Tail};
 use crate::facts::health;
-use crate::health::{Probe, learned};
+use crate::health::{Probe, answers};
 use crate::manager::Managed;
+use std::path::PathBuf;
 
 impl Watch {
-    /// Returns whether it has, or will have, requests to judge.
+    /// Returns whether Hale has read requests from a log that it still understands.
     pub fn has_access_log(&self) -> bool {
-        self.rates().is_some()
-            || self
-                .logs
-                .iter()
-                .any(|(path, tail)| tail.has_requests || logs::is_named(path))
+        let mut files = self.logs.values().filter(|tail| tail.has_requests);
+        let is_in_journal = self.rates().is_some() && files.clone().next().is_none();
+        is_in_journal || files.any(|tail| !tail.has_unknown_format())
+    }
+
+    /// Returns the files in its setting `access_log`.
+    pub fn configured_logs(&self) -> Vec<PathBuf> {
+        logs::configured(&self.target)
+    }
+
+    /// Returns the files that are meant to be its access logs, whatever they hold.
+    fn access_logs(&self) -> impl Iterator<Item = (&PathBuf, &Tail)> {
+        let configured = self.configured_logs();
+        self.logs.iter().filter(move |(path, tail)| {
+            tail.has_requests || logs::is_named(path) || configured.contains(*path)
+        })
+    }
+
+    /// Describes an access log that yields no requests, if that leaves a gap.
+    fn unread_log(&self) -> Option<String> {
+        let mut logs = self.access_logs();
+        if let Some((path, _)) = logs.find(|(_, tail)| tail.has_unknown_format()) {
+            return Some(format!(
+                "finds no request in the lines of {}; use the combined format or JSON there",
+                path.display()
+            ));
+        }
+
+        let (path, _) = self.access_logs().find(|_| !self.has_access_log())?;
+        Some(format!("has read no request in {} yet", path.display()))
     }
 
     /// Describes the evidence and its gap. `others` names the evidence from sensors, and `is_proxied`
     /// is true if a proxy logs its requests.
     pub fn coverage(&self, others: &[&str], is_proxied: bool) -> String {
         let probes = health::probes(&self.target);
-        let is_learned = |probe: &Probe| matches!(probe, Probe::Passive(server) if learned::is_learned(server.address));
+        let proven = answers::proven(self.name());
         let mut seen = Vec::from_iter(Managed::of(&self.target).map(|managed| match managed {
             Managed::Unit(_) => "its unit".to_owned(),
             Managed::Container(_) => "its container".to_owned(),
             Managed::Program(..) => "its manager".to_owned(),
         }));
-        for probe in probes
-            .iter()
-            .filter(|probe| !matches!(probe, Probe::Program(_)))
-        {
-            seen.push(format!(
-                "{}{}",
-                if is_learned(probe) { "GET / at " } else { "" },
-                probe.target()
-            ));
-        }
+        let is_listed = |probe: &&Probe| {
+            let port = probe.endpoint().map(|(_, port)| port);
+            let is_proven = port.is_some() && proven.iter().any(|(own, _)| *own == port);
+            !is_proven && !matches!(probe, Probe::Program(_))
+        };
+        seen.extend(probes.iter().filter(is_listed).map(Probe::target));
+        seen.extend(proven.iter().map(|(_, probe)| probe.clone()));
         seen.extend(others.iter().map(ToString::to_string));
         let has_log = self.has_access_log();
         let further = [
@@ -48,13 +72,18 @@ impl Watch {
                 .filter(|(applies, _)| *applies)
                 .map(|(_, text)| text.to_owned()),
         );
-        let has_request = probes
-            .iter()
-            .any(|probe| matches!(probe, Probe::Http(_)) || is_learned(probe));
+        seen.extend(self.flow.evidence());
+        let is_web =
+            |(_, probe): &(_, String)| probe.starts_with("HTTP") && !probe.ends_with("doubt");
+        let has_request =
+            probes.iter().any(|probe| matches!(probe, Probe::Http(_))) || proven.iter().any(is_web);
         let name = self.name();
+        let unread = self.unread_log();
         let gap = match (has_request, has_log || is_proxied) {
             (true, true) => None,
-            _ if !others.is_empty() => None,
+            _ if !others.is_empty() || self.flow.has_queue() => None,
+            // The gap is that log, and no setting closes it.
+            (_, false) if unread.is_some() => None,
             (true, false) => Some((
                 "failures on other paths",
                 format!("`access_log = \"FILE\"` in `[services.{name}]`"),
@@ -66,6 +95,8 @@ impl Watch {
             (false, false) => {
                 let missed = if self.is_worker {
                     "work that stalls or fails silently"
+                } else if !proven.is_empty() {
+                    "errors that only a client's work shows"
                 } else {
                     "errors behind an open port"
                 };
@@ -82,9 +113,51 @@ impl Watch {
         } else {
             seen.join(", ")
         };
+        let seen = match unread {
+            Some(unread) => format!("{seen}; {unread}"),
+            None => seen,
+        };
+        let seen = match self.flow.gap() {
+            Some(gap) => format!("{seen}; {gap}"),
+            None => seen,
+        };
         match gap {
             Some((missed, setting)) => format!("sees {seen}; would miss {missed}; add {setting}"),
             None => format!("sees {seen}"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_is_seen_only_while_its_lines_yield_requests() {
+        let path = PathBuf::from("/var/log/shop/access.log");
+        let mut watch = Watch::default();
+        let mut after = |text: &str, has_requests| {
+            let tail = watch.logs.entry(path.clone()).or_default();
+            tail.note(text, has_requests);
+            watch.coverage(&[], false)
+        };
+        let seen = "its access log";
+        let unknown = "finds no request in the lines of /var/log/shop/access.log";
+
+        let own = r#"::1 - - [t] "GET / HTTP/1.1" 200 5 "-" "hale""#;
+        for text in [String::new(), format!("{own}\n").repeat(50)] {
+            let said = after(&text, false);
+            assert!(said.ends_with("access.log yet") && !said.contains(seen));
+        }
+
+        let said = after(&"a visit\n".repeat(9), false);
+        assert!(said.contains(unknown) && !said.contains(seen), "{said}");
+
+        after("", true);
+        let said = after(&"  at a stack frame\n".repeat(30), false);
+        assert!(said.contains(seen) && !said.contains(unknown), "{said}");
+
+        let said = after(&"a visit\n".repeat(300), false);
+        assert!(said.contains(unknown) && !said.contains(seen), "{said}");
     }
 }

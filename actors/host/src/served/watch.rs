@@ -1,12 +1,13 @@
 //! Reads what one service's clients receive, at each poll.
 
+use super::flow::Flow;
 use super::formats::Format;
 use super::logs::{self, Tail};
 use super::requests::{Requests, is_slow};
 use super::worker::{self, Worker};
-use super::{Finding, Rates, SERVICES, TTL, is_down, line};
+use super::{Finding, Rates, SERVICES, TTL, is_down, is_explained, line, signs};
 use crate::facts::{Target, port};
-use crate::health::{Attempt, Failure, FailureKind, learned};
+use crate::health::{Failure, FailureKind, answers};
 use crate::manager::{Managed, Status};
 use crate::proc::{self, Descriptor, Process, net, usage};
 use crate::{ReadError, belonging, work};
@@ -15,9 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
 
-const MAX_LOGS: usize = 16;
 const MAX_PROCESSES: usize = 16;
 const MAX_DESCRIPTORS: usize = 1024;
 /// A service is inspected less often the longer it has been as it is.
@@ -32,6 +31,8 @@ pub struct Watch {
     pub target: Target,
     /// The local service to which it forwards all requests.
     pub upstream: Option<String>,
+    /// Its connections, log lines and queues.
+    pub flow: Flow,
     /// Its processes at the last inspection, oldest first.
     processes: Vec<Process>,
     /// When its main process last changed, and when it is inspected again.
@@ -53,7 +54,6 @@ pub struct Watch {
 /// The durations of Hale's own requests, for a server that does not log any.
 #[derive(Debug, Default)]
 struct Timing {
-    pending: Option<JoinHandle<Result<Option<Duration>, Failure>>>,
     usual: Option<f32>,
     /// The number of slow requests in a row, and the duration of the last.
     slow: (u32, f32),
@@ -72,7 +72,17 @@ impl Watch {
 
     /// Returns the service's state if its main process has ended, or an inspection is due.
     pub async fn prepare(&mut self) -> Option<Status> {
-        self.time().await;
+        let main = self.processes.first().map(|main| main.pid);
+        answers::tend(&self.target, main, self.upstream.as_deref());
+        self.time();
+        Box::pin(self.flow.prepare(&self.target)).await;
+        if let Some((_, due)) = self
+            .inspection
+            .as_mut()
+            .filter(|_| self.flow.needs_inspection())
+        {
+            *due = (*due).min(Instant::now() + TTL);
+        }
         let has_ended = self.processes.first().is_some_and(|main| {
             !proc::of(main.pid)
                 .stat()
@@ -115,6 +125,12 @@ impl Watch {
             self.requests.reset();
         }
         self.requests.judge(now, self.started_at);
+        self.note_changed_answers(now);
+        if let Some((_, due)) = &mut self.inspection
+            && logs::may_have_moved(&self.logs)
+        {
+            *due = now;
+        }
         let is_locked = self.is_worker && self.is_locked().unwrap_or(false);
         self.worker
             .record(now, self.started_at, has_errors, is_locked);
@@ -135,12 +151,34 @@ impl Watch {
             .failure()
             .filter(|_| !is_left_to_proxy)
             .or(slow)
-            .or(self.worker.failure(now).filter(|_| counts));
+            .or(self.worker.failure(now).filter(|_| counts))
+            .or_else(|| self.flow.failure());
+
+        let name = self.name().to_owned();
+        let upstream = self.upstream.as_deref();
+        let is_explained =
+            failure.is_some() || is_explained(&name) || upstream.is_some_and(is_explained);
+        self.flow.poll(&name, upstream, is_explained);
         self.publish(
             now,
             failure,
-            self.requests.is_in_doubt(now, self.started_at) || self.worker.is_in_doubt(),
+            self.requests.is_in_doubt(now, self.started_at)
+                || self.worker.is_in_doubt()
+                || self.flow.is_in_doubt,
         );
+    }
+
+    /// Notes a deviation of the requests. Other evidence shows which side of a proxy is at fault.
+    fn note_changed_answers(&mut self, now: Instant) {
+        let deviation = self.requests.deviation(now);
+        let mut is_failing = false;
+        for service in self.upstream.as_deref().into_iter().chain([self.name()]) {
+            if let Some(text) = &deviation {
+                signs::note_deviation(service, signs::Evidence::Requests, text);
+            }
+            is_failing |= signs::failure(service).is_some();
+        }
+        self.requests.is_failing = is_failing;
     }
 
     /// Compares the earlier polls with the other side of a proxy, and records this one.
@@ -203,6 +241,7 @@ impl Watch {
         let is_new = processes.first().map(|p| p.pid) != self.processes.first().map(|p| p.pid);
         if is_new && self.inspection.is_some() {
             self.started_at = Some(now);
+            signs::clear(self.name());
         }
         let since = self
             .inspection
@@ -232,28 +271,9 @@ impl Watch {
                 .map(|socket| socket.local_address)
                 .find(|address| address.port() == 80);
             self.formats = logs::formats(main);
+            self.flow.inspect(&self.processes, sockets, &listeners);
         }
-        // A log is closed while the service is down.
-        paths.extend(
-            self.logs
-                .iter()
-                .filter(|(log, tail)| tail.has_requests && crate::path::is_file(log))
-                .map(|(log, _)| log.clone()),
-        );
-        let mut paths = Vec::from_iter(paths);
-        paths.sort_by_key(|path| !logs::is_named(path));
-        let paths = self
-            .target
-            .text("access_log")
-            .map(PathBuf::from)
-            .into_iter()
-            .chain(paths);
-        let mut known = std::mem::take(&mut self.logs);
-        for path in paths.take(MAX_LOGS) {
-            self.logs
-                .entry(path)
-                .or_insert_with_key(|path| known.remove(path).unwrap_or_default());
-        }
+        logs::choose(&mut self.logs, &self.target, paths);
     }
 
     fn open_files(&self) -> impl Iterator<Item = (i32, Vec<Descriptor>)> {
@@ -273,6 +293,7 @@ impl Watch {
         let mut services = lock(&SERVICES);
         let shared = services.entry(self.name().into()).or_default();
         let journal = std::mem::take(&mut shared.lines);
+        let output = std::mem::take(&mut shared.output);
         let needs_errors = self.is_worker || shared.proxy.is_some() && !shared.has_requests;
         drop(services);
 
@@ -286,23 +307,25 @@ impl Watch {
                 > 0
         };
         for (path, tail) in self.logs.iter_mut().filter(|(_, tail)| tail.is_new()) {
-            tail.has_requests = count(
-                &mut self.requests,
-                &tail.read(path).unwrap_or_default().0,
-                0.0,
-            );
+            let (text, _) = tail.read(path).unwrap_or_default();
+            tail.note(&text, count(&mut self.requests, &text, 0.0));
             self.requests.learn();
         }
         let errors_in = |text: &str| match needs_errors {
             true => text.lines().filter(|line| worker::is_error(line)).count(),
             false => 0,
         };
+        let is_request =
+            |text: &str| line::is_own(text) || line::parse(text, &self.formats).is_some();
         let mut errors = errors_in(&journal);
+        self.flow.take_lines(&journal, is_request);
+        self.flow.take_lines(&output, is_request);
         count(&mut self.requests, &journal, 1.0);
         for (path, tail) in &mut self.logs {
             let (text, weight) = tail.read(path).unwrap_or_default();
-            tail.has_requests |= count(&mut self.requests, &text, weight);
+            tail.note(&text, count(&mut self.requests, &text, weight));
             errors += errors_in(&text);
+            self.flow.take_lines(&text, is_request);
         }
         errors
     }
@@ -328,40 +351,22 @@ impl Watch {
                 .any(|socket| socket.rx_queue > 0 && sockets.contains(&socket.inode)))
     }
 
-    /// Times `GET /` in the background, while clients request it too and the log has no durations.
-    async fn time(&mut self) {
-        let timing = &mut self.timing;
-        if let Some(done) = timing.pending.take_if(|pending| pending.is_finished())
-            && let Ok(result) = done.await
-            && let Some(took) = result.unwrap_or_else(|why| {
-                Some(if why.kind == FailureKind::Timeout {
-                    3 * TTL
-                } else {
-                    Duration::ZERO
-                })
-            })
-        {
-            let seconds = took.as_secs_f32();
-            let is_slow = is_slow(seconds, *timing.usual.get_or_insert(seconds));
-            timing.slow = (if is_slow { timing.slow.0 + 1 } else { 0 }, seconds);
-        }
+    /// Judges how long the probe of `GET /` took, while clients request it too and the log has no
+    /// durations.
+    fn time(&mut self) {
         let now = Instant::now();
-        if !self.web.is_some_and(learned::is_learned) {
-            timing.slow.0 = 0;
-        }
         let is_wanted = !self.requests.has_durations
             && self.requests.rates.requests > 0.0
             && self.requests.serves(line::route("GET", "/"), now)
             && !self.requests.is_in_doubt(now, None);
-        if let Some(address) = self
-            .web
-            .filter(|_| timing.pending.is_none() && (is_wanted || timing.slow.0 > 0))
-        {
-            let attempt = Attempt {
-                timeout: 3 * TTL,
-                reads_body: false,
-            };
-            timing.pending = Some(tokio::spawn(learned::request(address, attempt)));
+        let port = self.web.map(|address| address.port());
+        let took = port.and_then(|port| answers::take_duration(self.name(), port));
+
+        let timing = &mut self.timing;
+        if let Some(took) = took.filter(|_| is_wanted || timing.slow.0 > 0) {
+            let seconds = took.as_secs_f32();
+            let is_slow = is_slow(seconds, *timing.usual.get_or_insert(seconds));
+            timing.slow = (if is_slow { timing.slow.0 + 1 } else { 0 }, seconds);
         }
     }
 }

@@ -78,6 +78,9 @@ const HEALTH_CAUSES: FieldType = OneOf(&[
     "requests_slow",
     "deadlock",
     "new_errors",
+    "stalled",
+    "handshake",
+    "wrong_answer",
     "other",
 ]);
 const CHECK_CAUSES: FieldType = OneOf(&[

@@ -6,6 +6,7 @@ use super::{Info, Schedule, Source, Spec, Trial};
 use crate::TelemetryConfig;
 use hale_model::{HostName, ServiceName};
 use serde_json::{Map, Value};
+use std::path::Path;
 
 /// A service whose clients are observed.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,8 +35,10 @@ impl Source for Definition {
 
     fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
         let services = Some(config.clients.clone()).filter(|all| !all.is_empty());
-        Spec::each(services, |services, _| async move {
-            Ok(sensor::Clients::new(services))
+        let settings = services.zip(Some(config.redis.clone()));
+        Spec::each(settings, |(services, redis), context| async move {
+            let directory = context.log_positions.as_deref().and_then(Path::parent);
+            Ok(sensor::Clients::start(services, redis, directory).await)
         })
     }
 }

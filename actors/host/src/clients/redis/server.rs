@@ -11,7 +11,6 @@ use rustls::pki_types::ServerName;
 use std::io::{self, ErrorKind};
 use std::str::FromStr;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 use url::Url;
 
 /// How to reach a server.
@@ -217,14 +216,14 @@ impl Server {
             return Ok(Box::new(crate::path::connect(&self.address).await?));
         }
         let Some(tls) = &self.tls else {
-            return Ok(Box::new(TcpStream::connect(&self.address).await?));
+            return Ok(Box::new(crate::tcp::connect(&self.address).await?));
         };
         let config = tls.load().map_err(|e| invalid(e.to_string()))?;
         let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
         let (host, _) = address::split(&self.address).unwrap_or_default();
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.map_err(|e| invalid(e.to_string()))?;
-        let stream = TcpStream::connect(&self.address).await?;
+        let stream = crate::tcp::connect(&self.address).await?;
         let handshake = crate::linger::complete(Box::pin(connector.connect(name, stream)));
         Ok(Box::new(handshake.await?))
     }

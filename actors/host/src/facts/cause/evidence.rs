@@ -43,6 +43,8 @@ pub(super) struct Evidence {
     pub(super) container: Option<crate::container::Container>,
     /// Its state under Supervisor or pm2.
     pub(super) program: Option<Result<crate::manager::State, crate::ReadError>>,
+    /// Why it has not started since a reboot, if it ran before.
+    pub(super) absence: Option<String>,
     /// Whether the incident reports that the container keeps crashing.
     pub(super) reports_restart_loop: bool,
     pub(super) health: Option<Health>,
@@ -94,6 +96,8 @@ pub(super) struct Evidence {
     pub(super) start_allowance: Option<Duration>,
     /// Whether it is a proxy with errors that the access log of its upstream does not have.
     pub(super) answers_itself: bool,
+    /// The port of a server to which it has not connected again since an error.
+    pub(super) lost_port: Option<u16>,
 }
 
 impl Evidence {

@@ -10,10 +10,11 @@ pub(super) fn of(cause: &Cause, evidence: &Evidence) -> Prospect {
     let (kind, service, unit) = (cause.kind, &evidence.service, evidence.unit.as_ref());
     let is_down = unit.map_or(!service.is_running, |unit| unit.is_down());
     let failure = evidence.health.as_ref().and_then(|health| health.failure);
-    // The errors began with a fresh start, or other requests are still served.
+    // The errors began with a fresh start, other requests are still served, or a worker may be
+    // paused or in a long job.
     if matches!(
         failure,
-        Some(FailureKind::NewErrors | FailureKind::RequestsSlow)
+        Some(FailureKind::NewErrors | FailureKind::RequestsSlow | FailureKind::Stalled)
     ) {
         return Prospect::Useless;
     }
@@ -42,7 +43,10 @@ pub(super) fn of(cause: &Cause, evidence: &Evidence) -> Prospect {
             Some(health) if !health.is_up => {
                 health.status.is_none()
                     && !service.is_proxy
-                    && failure != Some(FailureKind::SomeRequestsFail)
+                    && !matches!(
+                        failure,
+                        Some(FailureKind::SomeRequestsFail | FailureKind::WrongAnswer)
+                    )
             }
             _ => evidence.is_idle,
         },

@@ -266,7 +266,7 @@ enum Verdict {
     Down(String),
     /// It responds, and may have done so all along.
     Up,
-    /// It has been started again, and responds.
+    /// It has been started again or the service has given up on it, and it responds.
     Recovered,
     Unknown,
 }
@@ -274,9 +274,11 @@ enum Verdict {
 impl Servers {
     fn of_address(&self, peer: &str, is_up: bool, evidence: &Evidence) -> Verdict {
         let mut owners = self.neighbors.iter().filter(|n| n.may_serve(peer));
+        let is_given_up =
+            address::split(peer).is_some_and(|(_, port)| Some(port) == evidence.lost_port);
         if !is_up || owners.clone().any(|owner| !owner.is_ready) {
             Verdict::Down(peer.to_owned())
-        } else if owners.any(|owner| owner.has_recovered(evidence)) {
+        } else if is_given_up || owners.any(|owner| owner.has_recovered(evidence)) {
             Verdict::Recovered
         } else {
             Verdict::Up

@@ -1,12 +1,16 @@
 //! Polls the watches, and reports each finding as a failing check.
 
+mod memory;
+
 use super::ClientsConfig;
-use crate::config::QUICK_INTERVAL;
+use crate::config::{QUICK_INTERVAL, RedisConfig};
 use crate::sensors::{Found, Hint, Sensor, event};
-use hale_host::served::{self, CHECK_SUFFIX, Watch};
+use hale_host::served::{self, CHECK_SUFFIX, Closings, RedisServer, Watch};
 use hale_model::{EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp};
+use memory::Memory;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Instant;
 
 pub(super) const NAME: &str = "clients";
@@ -14,7 +18,10 @@ pub(super) const NAME: &str = "clients";
 #[derive(Debug)]
 pub(super) struct Clients {
     services: Vec<ClientsConfig>,
+    redis: Vec<RedisConfig>,
     watches: BTreeMap<ServiceName, Watch>,
+    closings: Closings,
+    memory: Memory,
     /// The services that have had a finding. Only they need a series that shows its end.
     reported: BTreeSet<ServiceName>,
     due: Instant,
@@ -23,9 +30,17 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn new(services: Vec<ClientsConfig>) -> Self {
+    /// Creates the sensor, with what an earlier node has stored in `directory`.
+    pub(super) async fn start(
+        services: Vec<ClientsConfig>,
+        redis: Vec<RedisConfig>,
+        directory: Option<&Path>,
+    ) -> Self {
         Self {
             services,
+            redis,
+            closings: Closings::default(),
+            memory: Memory::load(directory).await,
             watches: BTreeMap::new(),
             reported: BTreeSet::new(),
             due: Instant::now(),
@@ -37,7 +52,10 @@ impl Clients {
         self.due = Instant::now() + QUICK_INTERVAL.mul_f64(0.9);
         let mut prepared = vec![];
         for config in &self.services {
-            let mut watch = self.watches.remove(&config.service).unwrap_or_default();
+            let mut watch = self
+                .watches
+                .remove(&config.service)
+                .unwrap_or_else(|| self.memory.watch(&config.service));
             if watch.target.settings != config.settings {
                 watch.target.settings.clone_from(&config.settings);
             }
@@ -45,23 +63,49 @@ impl Clients {
             let status = Box::pin(watch.prepare()).await;
             if status.is_some() {
                 self.statuses.clear();
+                // A check program knows better when a worker has stalled.
+                watch.flow.brokers = config.sensors.is_empty().then(|| self.brokers());
             }
             prepared.push((config.service.clone(), watch, status));
         }
-        let poll = |(service, mut watch, status): (_, Watch, _)| {
-            watch.poll(status);
-            (service, watch)
+
+        let mut closings = std::mem::take(&mut self.closings);
+        let polled = tokio::task::spawn_blocking(move || {
+            closings.deliver(&mut Vec::from_iter(
+                prepared.iter_mut().map(|(_, watch, _)| watch),
+            ));
+            let poll = |(service, mut watch, status): (_, Watch, _)| {
+                watch.poll(status);
+                (service, watch)
+            };
+            (prepared.into_iter().map(poll).collect(), closings)
+        });
+        (self.watches, self.closings) = polled.await.unwrap_or_default();
+        self.memory.save(&self.watches);
+    }
+
+    /// Returns the Redis servers whose sensors have a usable login. Those report any other.
+    fn brokers(&self) -> Vec<RedisServer> {
+        let broker = |config: &RedisConfig| {
+            let password = crate::sensors::password(
+                config.password_env.as_deref(),
+                config.password_file.as_deref(),
+            );
+            Some(RedisServer {
+                server: config.server().ok()?,
+                password: password.ok()?,
+            })
         };
-        let polled = tokio::task::spawn_blocking(move || prepared.into_iter().map(poll).collect());
-        self.watches = polled.await.unwrap_or_default();
+        self.redis.iter().filter_map(broker).collect()
     }
 
     fn status(&self, config: &ClientsConfig, watch: &Watch) -> SourceStatus {
         let name = config.service.as_str();
-        if let Some(log) = watch.target.text("access_log")
-            && let Err(error) = hale_host::path::open(log)
-        {
-            return SourceStatus::failing(NAME, name, &format!("cannot read {log}: {error}"));
+        for log in watch.configured_logs() {
+            if let Err(error) = hale_host::path::open(&log) {
+                let why = format!("cannot read {}: {error}", log.display());
+                return SourceStatus::failing(NAME, name, &why);
+            }
         }
         let is_proxied = self
             .watches
@@ -153,6 +197,7 @@ impl Sensor for Clients {
     fn inherit(&mut self, previous: &mut dyn Any) {
         if let Some(previous) = previous.downcast_mut::<Self>() {
             self.watches = std::mem::take(&mut previous.watches);
+            self.closings = std::mem::take(&mut previous.closings);
             self.reported = std::mem::take(&mut previous.reported);
         }
     }

@@ -87,8 +87,14 @@ impl Sink {
             level_field: config.level_field.as_deref(),
             default: None,
         };
+        // A watch reads the files that its service has open, but only the engine has this one open.
+        let is_of_engine = file.origin.path.ends_with("-json.log");
+        let container = config.service.as_ref().filter(|_| is_of_engine);
         let mut conforms = None;
         let has_envelope = file.unwrapper.unwrap(line, |line| {
+            if let Some(service) = container {
+                hale_host::served::take_output(service.as_str(), line);
+            }
             let parsed = log_line::parse_with(line, options);
             conforms = (!parsed.continues).then_some(parsed.conforms);
             self.folder.take_parsed(&file.origin, line, &parsed, at);

@@ -1,0 +1,165 @@
+//! Samples a worker and its broker in the background, for [`Backlog`].
+//!
+//! The broker says who consumes. A service is linked to it only once one of its own connections has
+//! been seen to take jobs.
+
+mod rabbitmq;
+mod redis;
+
+pub use redis::RedisServer;
+
+use super::backlog::{Activity, Backlog};
+use super::peers::Peers;
+use crate::facts::Target;
+use crate::manager::Managed;
+use crate::proc::usage::Counters;
+use crate::{ReadError, work};
+use hale_model::products::roles::RABBITMQ_PORTS;
+use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// A client of a broker that takes no jobs is examined ever more rarely.
+const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(600);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Heartbeats and timers take less than this share of a core, and fewer bytes of storage a second.
+const MAX_IDLE_CPU: f64 = 0.02;
+const MAX_IDLE_DISK_RATE: f64 = 4096.0;
+
+#[derive(Debug, Default)]
+pub(super) struct Queues {
+    pub(super) backlog: Backlog,
+    /// Whether the service has logged work since the last sample.
+    pub(super) has_logged: bool,
+    /// It is away while a sample is taken.
+    sampler: Option<Box<Sampler>>,
+    pending: Option<JoinHandle<(Box<Sampler>, Activity)>>,
+    due: Option<Instant>,
+    search_interval: Duration,
+    pub(super) is_linked: bool,
+}
+
+#[derive(Debug, Default)]
+struct Sampler {
+    worker: Worker,
+    redis: redis::Link,
+    rabbitmq: rabbitmq::Link,
+}
+
+/// The processes of a service.
+#[derive(Debug, Default)]
+struct Worker {
+    target: Target,
+    pids: Vec<i32>,
+    has_logged: bool,
+    /// The processes and their counters when they were last read.
+    reading: Option<(Instant, Vec<i32>, Counters)>,
+}
+
+impl Worker {
+    /// Updates its processes, and returns whether they have done anything since the last call.
+    async fn has_worked(&mut self) -> Result<bool, ReadError> {
+        if let Some(managed) = Managed::of(&self.target) {
+            self.pids = Box::pin(managed.status()).await?.pids;
+        }
+        if self.pids.is_empty() {
+            return Err(ReadError::Absent("it has no process".into()));
+        }
+        self.pids.sort_unstable();
+        let pids = self.pids.clone();
+        let counters = work::scan("its processes", move || Counters::of(&pids)).await?;
+
+        let reading = (Instant::now(), self.pids.clone(), counters);
+        let Some((at, pids, before)) = self.reading.replace(reading) else {
+            return Ok(self.has_logged);
+        };
+        let rate =
+            |now: u64, before| now.saturating_sub(before) as f64 / at.elapsed().as_secs_f64();
+        Ok(self.has_logged
+            || pids != self.pids
+            || rate(counters.cpu_ms, before.cpu_ms) > 1000.0 * MAX_IDLE_CPU
+            || rate(counters.disk_bytes, before.disk_bytes) > MAX_IDLE_DISK_RATE)
+    }
+}
+
+impl Sampler {
+    fn is_linked(&self) -> bool {
+        self.redis.is_linked() || self.rabbitmq.is_linked()
+    }
+
+    async fn sample(&mut self, servers: &[RedisServer], uses_rabbitmq: bool) -> Option<Activity> {
+        // Celery, for example, can take its jobs from RabbitMQ and keep their results in Redis.
+        for server in servers.iter().filter(|_| !self.rabbitmq.is_linked()) {
+            let activity = Box::pin(self.redis.sample(server, &mut self.worker)).await;
+            if self.redis.is_linked() {
+                return activity.ok();
+            }
+        }
+        uses_rabbitmq.then_some(())?;
+        Box::pin(self.rabbitmq.sample(&mut self.worker)).await.ok()
+    }
+}
+
+impl Queues {
+    /// Takes the last sample's result, and starts the next when it is due.
+    pub(super) async fn advance(
+        &mut self,
+        target: &Target,
+        pids: &[i32],
+        peers: &Peers,
+        servers: &[RedisServer],
+    ) {
+        if let Some(done) = self.pending.take_if(|pending| pending.is_finished())
+            && let Ok((sampler, activity)) = done.await
+        {
+            self.is_linked = sampler.is_linked();
+            self.sampler = Some(sampler);
+            self.backlog.record(Instant::now(), activity);
+        }
+        if self.pending.is_some() || self.due.is_some_and(|due| Instant::now() < due) {
+            return;
+        }
+
+        // A worker stays linked to a broker whose connection it has lost.
+        let mut sampler = self.sampler.take().unwrap_or_default();
+        let is_used = |server: &&RedisServer| match sampler.redis.is_linked() {
+            true => sampler.redis.is_linked_to(server),
+            false => server
+                .port()
+                .is_some_and(|port| peers.is_connected_to(port)),
+        };
+        let servers = Vec::from_iter(servers.iter().filter(is_used).cloned());
+        let uses_rabbitmq = sampler.rabbitmq.is_linked()
+            || RABBITMQ_PORTS
+                .iter()
+                .any(|port| peers.is_connected_to(*port));
+        if servers.is_empty() && !uses_rabbitmq {
+            self.sampler = Some(sampler);
+            return self.backlog.record(Instant::now(), Activity::Unknown);
+        }
+
+        self.search_interval = match self.is_linked {
+            true => SAMPLE_INTERVAL,
+            false => (2 * self.search_interval).clamp(SAMPLE_INTERVAL, MAX_SEARCH_INTERVAL),
+        };
+        self.due = Some(Instant::now() + self.search_interval);
+        sampler.worker.target.clone_from(target);
+        sampler.worker.pids = pids.to_vec();
+        sampler.worker.has_logged = std::mem::take(&mut self.has_logged);
+        self.pending = Some(tokio::spawn(Box::pin(async move {
+            let sample = Box::pin(sampler.sample(&servers, uses_rabbitmq));
+            let activity = tokio::time::timeout(SAMPLE_TIMEOUT, sample).await;
+            (
+                sampler,
+                activity.ok().flatten().unwrap_or(Activity::Unknown),
+            )
+        })));
+    }
+
+    /// Records that the service has a new main process, which shows nothing about long jobs.
+    pub(super) fn restart(&mut self) {
+        self.backlog.record(Instant::now(), Activity::Unknown);
+        self.due = None;
+        self.search_interval = Duration::ZERO;
+    }
+}
