@@ -24,6 +24,7 @@ pub(super) struct DeclaredSensors {
     log_dir: Option<PathBuf>,
     unit: Option<String>,
     container: Option<ContainerConfig>,
+    /// What a check asks its manager about.
     program: Option<Managed>,
     may_exit: bool,
 }
@@ -91,11 +92,25 @@ impl DeclaredSensors {
             let why = r#"must list up to 32 services or addresses, e.g. ["postgresql@db-1", "pay.example.com:443"]"#;
             return Err(error("depends_on", why));
         }
+        let is_port = |port: &Value| port.as_u64().is_some_and(|n| (1..=65535).contains(&n));
+        let are_ports = |v: &Value| v.as_array().is_some_and(|a| a.iter().all(is_port));
+        if facts.get("skip_probes").is_some_and(|v| !are_ports(v)) {
+            let why = "must be a list of ports, e.g. [8081]";
+            return Err(error("skip_probes", why));
+        }
         let is_absolute = |path: &Value| path.as_str().is_some_and(|p| p.starts_with('/'));
         let are_paths = |v: &Value| v.as_array().is_some_and(|a| a.iter().all(is_absolute));
         if facts.get("config_paths").is_some_and(|v| !are_paths(v)) {
             let why = r#"must be a list of absolute paths, e.g. ["/srv/shop/*.yaml"]"#;
             return Err(error("config_paths", why));
+        }
+        let are_logs = |v: &Value| match v.as_array() {
+            Some(list) => list.len() <= 16 && list.iter().all(Value::is_string),
+            None => v.is_string(),
+        };
+        if facts.get("access_log").is_some_and(|v| !are_logs(v)) {
+            let why = r#"must be a path or a list of up to 16, e.g. "/srv/shop/access.log""#;
+            return Err(error("access_log", why));
         }
         if text("health_url")?.is_some_and(|url| Probe::of_url(&url).is_none()) {
             let why = "must be an HTTP or HTTPS URL without credentials or spaces, e.g. \
@@ -119,6 +134,13 @@ impl DeclaredSensors {
                 manager,
                 text("program")?.ok_or_else(|| error("program", "is required with `manager`"))?,
             )),
+            // A service that no one has started leaves no trace that another sensor would report.
+            None if facts.contains_key(hale_host::boot::MISSING) => {
+                let contained = container.as_ref().map(|own| own.container.clone());
+                text("unit")?
+                    .map(Managed::Unit)
+                    .or(contained.map(Managed::Container))
+            }
             None => None,
         };
         Ok(Self {

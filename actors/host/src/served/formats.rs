@@ -1,143 +1,153 @@
-//! The log formats that nginx, Apache and HAProxy are configured with. No I/O.
+//! Splits a line by a log format that nginx, Apache or HAProxy is configured with. No I/O.
+//!
+//! A format does not say where a value ends, because a value may contain the text that follows it.
+//! Each variable therefore has a type, and a split that gives one a wrong value is revised.
+
+mod directives;
+mod variables;
 
 use super::line::Fields;
-use regex::Regex;
-use std::sync::LazyLock;
+use directives::Dialect;
+use variables::Variable;
 
 const MAX_FORMATS: usize = 16;
+const MAX_VARIABLES: usize = 100;
+/// Limit on the ends of values that are tried for one line and format, beyond the first ones.
+const MAX_REVISIONS: u32 = 64;
 
-static DIRECTIVE: LazyLock<Result<Regex, regex::Error>> = LazyLock::new(|| {
-    Regex::new(
-        r"(?m)^[^#\n]*?(?:log_format[ \t]+[^ \t\n]+[ \t\n]+(?:escape=[a-z]+)?|LogFormat|CustomLog[ \t]+[^ \t]+|log-format)[ \t\n]*",
-    )
-});
-static VARIABLE: LazyLock<Result<Regex, regex::Error>> = LazyLock::new(|| {
-    Regex::new(r"\$\{[A-Za-z0-9_]+\}|\$[A-Za-z0-9_]+|%[<>]?(?:\{[^}]*\})?(?:\[[^\]]*\]|[A-Za-z]+)")
-});
-
-/// A format: the text before its first variable, and each variable with the text that follows it.
+/// A format: the text before its first variable, and its variables.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Format {
     prefix: String,
-    parts: Vec<(Variable, String)>,
+    parts: Vec<Part>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Variable {
-    Status,
-    Request,
-    Method,
-    Target,
-    Client,
-    Bytes,
-    /// With the seconds of its unit.
-    Duration(f32),
-    /// It contains one space.
-    LocalTime,
-    Other,
+#[derive(Debug, Clone, PartialEq)]
+struct Part {
+    variable: Variable,
+    /// The text after the value. Only the last part may have none.
+    follows: String,
+    /// How often every value contains that text, as a time does a space.
+    repeats: usize,
 }
 
-impl Variable {
-    fn named(name: &str) -> Self {
-        match name.replace(['{', '}', '<', '>'], "").as_str() {
-            "$status" | "%s" | "%ST" => Self::Status,
-            "$request" | "%r" | "%+Qr" => Self::Request,
-            "$request_method" | "%m" | "%HM" => Self::Method,
-            "$request_uri" | "$uri" | "%U" | "%HU" | "%HP" => Self::Target,
-            "$remote_addr" | "%h" | "%a" | "%ci" => Self::Client,
-            "$body_bytes_sent" | "$bytes_sent" | "%b" | "%B" | "%O" => Self::Bytes,
-            "$request_time" | "%T" | "%sT" => Self::Duration(1.0),
-            "%msT" | "%Ta" | "%Tt" => Self::Duration(1e-3),
-            "%D" | "%usT" => Self::Duration(1e-6),
-            "$time_local" | "%t" => Self::LocalTime,
-            _ => Self::Other,
-        }
-    }
+/// Returns the fields of a line for each format that it fits, the best fit first.
+pub(super) fn splits<'a>(formats: &'a [Format], line: &'a str) -> impl Iterator<Item = Fields<'a>> {
+    let with = move |revisions| {
+        formats
+            .iter()
+            .filter_map(move |format| format.split(line, revisions))
+    };
+    with(0).chain(with(MAX_REVISIONS))
 }
 
 impl Format {
     /// Returns the formats with a status that a configuration defines, the most detailed first.
     pub(super) fn all_in(configuration: &str) -> Vec<Self> {
-        let directives = DIRECTIVE
-            .iter()
-            .flat_map(|pattern| pattern.find_iter(configuration));
-        let formats =
-            directives.filter_map(|found| Self::parse(&strings(&configuration[found.end()..])));
-        let mut formats = Vec::from_iter(formats.take(MAX_FORMATS));
+        let mut formats: Vec<Self> = vec![];
+        for (dialect, text) in directives::all_in(configuration) {
+            // Each virtual host may repeat a format.
+            let new = Self::parse(dialect, &text).filter(|new| !formats.contains(new));
+            formats.extend(new);
+            if formats.len() == MAX_FORMATS {
+                break;
+            }
+        }
         formats.sort_by_key(|format| std::cmp::Reverse(format.parts.len()));
         formats
     }
 
-    fn parse(text: &str) -> Option<Self> {
-        let pattern = VARIABLE.as_ref().ok()?;
-        let is_haproxy = text.contains("%ST");
-        // In HAProxy, these are the server, the backend and a time without a space.
-        let named = |name: &str| match name {
-            "%s" | "%b" | "%t" | "%T" | "%U" if is_haproxy => Variable::Other,
-            _ => Variable::named(name),
-        };
-        let mut between = pattern.split(text).map(str::to_owned);
-        let prefix = between.next()?;
-        let parts = Vec::from_iter(
-            pattern
-                .find_iter(text)
-                .map(|found| named(found.as_str()))
-                .zip(between),
-        );
-        parts
-            .iter()
-            .any(|(variable, _)| *variable == Variable::Status)
-            .then_some(Self { prefix, parts })
+    fn parse(dialect: Dialect, text: &str) -> Option<Self> {
+        let pattern = variables::pattern(dialect)?;
+        let mut between = pattern.split(text);
+        let prefix = between.next()?.to_owned();
+
+        let mut parts: Vec<Part> = vec![];
+        let mut sample = String::new();
+        for (name, follows) in pattern.find_iter(text).zip(between) {
+            let mut variable = Variable::named(dialect, name.as_str());
+
+            // Variables with nothing between them, such as a path and its query, are one value.
+            match parts.pop_if(|last| last.follows.is_empty()) {
+                Some(last) => variable = last.variable.joined(variable),
+                None => sample.clear(),
+            }
+            sample.push_str(&variables::sample(dialect, name.as_str()));
+            parts.push(Part {
+                variable,
+                follows: follows.to_owned(),
+                repeats: sample.matches(follows).count(),
+            });
+        }
+
+        let has_status = parts.iter().any(|part| part.variable == Variable::Status);
+        (has_status && parts.len() <= MAX_VARIABLES).then_some(Self { prefix, parts })
     }
 
-    /// Splits a line, if it has this format.
-    pub(super) fn split<'a>(&self, line: &'a str) -> Option<Fields<'a>> {
-        let (mut rest, mut fields) = (line.strip_prefix(&self.prefix)?, Fields::default());
-        for (n, (variable, follows)) in self.parts.iter().enumerate() {
-            let spaces = match variable {
-                Variable::LocalTime if follows.starts_with(' ') => 1,
-                Variable::Request if follows == " " => 2,
-                _ => 0,
-            };
-            let from = (0..spaces).try_fold(0, |at, _| Some(at + rest[at..].find(' ')? + 1))?;
-            let end = match follows.as_str() {
-                "" if n + 1 == self.parts.len() => rest.len(),
-                text => rest[from..]
-                    .match_indices(text)
-                    .map(|(at, _)| from + at)
-                    .find(|at| !rest[..*at].ends_with('\\'))?,
-            };
-            let value = &rest[..end];
-            rest = &rest[end + follows.len()..];
-            match variable {
-                Variable::Status => fields.status = value,
-                Variable::Request => fields.set_request(value.trim_matches('"')),
-                Variable::Method => fields.method = value,
-                Variable::Target => fields.target = value,
-                Variable::Client => fields.client = value,
-                Variable::Bytes => fields.bytes = value,
-                Variable::Duration(unit) => {
-                    fields.seconds = Some(value.parse::<f32>().ok()? * unit)
-                }
-                Variable::LocalTime | Variable::Other => {}
-            }
-        }
-        Some(fields)
+    fn split<'a>(&self, line: &'a str, mut revisions: u32) -> Option<Fields<'a>> {
+        let mut fields = Fields::default();
+        let rest = line.strip_prefix(&self.prefix)?;
+        fill(&self.parts, rest, &mut revisions, &mut fields).then_some(fields)
     }
 }
 
-/// Joins the quoted strings with which a text begins.
-fn strings(text: &str) -> String {
-    let (mut joined, mut quote, mut chars) = (String::new(), None, text.chars().take(4096));
-    while let Some(c) = chars.next() {
-        match (quote, c) {
-            (None, '"' | '\'') => quote = Some(c),
-            (None, _) if c.is_whitespace() => {}
-            (None, _) => break,
-            (_, '\\') => joined.extend(chars.next().map(|c| if c == 't' { '\t' } else { c })),
-            _ if quote == Some(c) => quote = None,
-            _ => joined.push(c),
+/// Assigns the values in `text` to `fields`. Returns whether all parts have a valid one.
+fn fill<'a>(parts: &[Part], text: &'a str, revisions: &mut u32, fields: &mut Fields<'a>) -> bool {
+    let Some((part, later)) = parts.split_first() else {
+        return true;
+    };
+    if part.follows.is_empty() {
+        return part.variable.assign(text, fields);
+    }
+
+    for (n, end) in part.ends(text).enumerate() {
+        // A value that grew beyond a quote could take the status from text that a client sent.
+        let value = &text[..end];
+        let is_too_long = n > 0 && part.variable == Variable::Other && value.contains('"');
+        if is_too_long || n > 0 && !spend(revisions) {
+            break;
+        }
+
+        let rest = &text[end + part.follows.len()..];
+        if part.variable.assign(value, fields) && fill(later, rest, revisions, fields) {
+            return true;
         }
     }
-    joined
+
+    // HAProxy leaves out an empty value together with its space.
+    part.variable == Variable::Optional
+        && part.follows == " "
+        && spend(revisions)
+        && fill(later, text, revisions, fields)
+}
+
+fn spend(revisions: &mut u32) -> bool {
+    let has_any = *revisions > 0;
+    *revisions = revisions.saturating_sub(1);
+    has_any
+}
+
+impl Part {
+    /// Returns the positions at which the value at the start of `text` may end, the nearest first.
+    fn ends(&self, text: &str) -> impl Iterator<Item = usize> {
+        let found = text.match_indices(self.follows.as_str());
+        let unescaped = found.map(|(at, _)| at).filter(move |at| {
+            let backslashes = text[..*at].bytes().rev().take_while(|b| *b == b'\\');
+            backslashes.count() % 2 == 0
+        });
+        unescaped
+            .skip(self.repeats)
+            .filter(move |at| self.variable != Variable::Other || !self.is_within_list(text, *at))
+    }
+
+    /// Returns whether a position is between the items of a list. nginx writes `a, b : c` for the
+    /// upstream servers that it has tried, and proxies write `a, b` for the addresses of a client.
+    fn is_within_list(&self, text: &str, at: usize) -> bool {
+        let (before, after) = text.split_at(at);
+        match self.follows.as_str() {
+            " " => before.ends_with(',') || before.ends_with(" :") || after.starts_with(" : "),
+            "," => after.starts_with(", "),
+            _ => false,
+        }
+    }
 }

@@ -1,13 +1,24 @@
 //! Parses a line of an access log. No I/O.
 
-use super::formats::Format;
-use serde_json::Value;
+mod keyed;
+mod text;
+
+use super::formats::{self, Format};
+use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::{IpAddr, SocketAddr};
 
 /// A longer line is not parsed.
 const MAX_LINE_BYTES: usize = 16 << 10;
 /// The deeper parts of a path usually name an object, and not the code that serves it.
 const ROUTE_SEGMENTS: usize = 2;
+/// nginx's status for a request whose client left before the response. It stands for the marks of
+/// other servers too.
+pub(super) const ABANDONED: u16 = 499;
+/// A client that leaves sooner than this has not waited for the service.
+pub(super) const MIN_WAIT_SECONDS: f32 = 1.0;
+/// Some servers log no status for a connection that was upgraded, however long it lasted.
+const MAX_WAIT_SECONDS: f32 = 30.0;
 
 /// What is kept of a request. The hashes never leave memory.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -17,6 +28,8 @@ pub(super) struct Request {
     pub(super) client: u64,
     pub(super) bytes: Option<u32>,
     pub(super) seconds: Option<f32>,
+    /// Whether its method sends data.
+    pub(super) is_write: bool,
 }
 
 /// The parts of a line.
@@ -28,41 +41,97 @@ pub(super) struct Fields<'a> {
     pub(super) client: &'a str,
     pub(super) bytes: &'a str,
     pub(super) seconds: Option<f32>,
+    /// Apache's state of the connection, or HAProxy's termination state.
+    pub(super) ending: &'a str,
 }
 
 impl<'a> Fields<'a> {
-    /// Takes `GET /path HTTP/1.1`.
-    pub(super) fn set_request(&mut self, line: &'a str) {
+    /// Takes `GET /path HTTP/1.1`. Returns whether the text has that form.
+    pub(super) fn set_request(&mut self, line: &'a str) -> bool {
         let mut words = line.split(' ');
-        (self.method, self.target) = (
-            words.next().unwrap_or_default(),
-            words.next().unwrap_or_default(),
-        );
+        self.method = words.next().unwrap_or_default();
+        self.target = words.next().unwrap_or_default();
+        is_method(self.method) && words.next_back().is_some_and(is_version)
     }
 
     fn request(&self) -> Option<Request> {
+        let logged: i16 = self
+            .status
+            .parse()
+            .ok()
+            .filter(|_| is_status(self.status))?;
+        let seconds = self.seconds.filter(|seconds| (0.0..1e6).contains(seconds));
+
+        // HAProxy logs status 503 for a client that leaves while it waits for a server. That is
+        // the service's failure unless the client hardly waited (its manual, section 8.5).
+        let has_left = matches!(
+            self.ending.as_bytes(),
+            b"X" | [b'C', b'Q' | b'C' | b'H', ..]
+        );
+        let is_impatient = seconds.is_some_and(|seconds| seconds < MIN_WAIT_SECONDS);
+        let is_abandoned =
+            logged <= 0 || has_left && logged != 101 && (logged < 500 || is_impatient);
+
+        // The duration of a WebSocket or a tunnel is its lifetime.
+        let is_tunnel = logged == 101
+            || self.method == "CONNECT"
+            || logged <= 0 && seconds.is_some_and(|seconds| seconds > MAX_WAIT_SECONDS);
+
         let mut client = DefaultHasher::new();
-        match self.client.parse::<std::net::SocketAddr>() {
-            Ok(address) => address.ip().hash(&mut client),
-            Err(_) => self.client.hash(&mut client),
+        match address(self.client) {
+            Some(address) => address.hash(&mut client),
+            None => self.client.hash(&mut client),
         }
         Some(Request {
-            status: self
-                .status
-                .parse()
-                .ok()
-                .filter(|status| (100..600).contains(status))?,
+            status: match is_abandoned {
+                true => ABANDONED,
+                false => logged.unsigned_abs(),
+            },
             route: route(self.method, self.target),
             client: client.finish(),
             bytes: self.bytes.parse().ok(),
-            seconds: self.seconds.filter(|seconds| (0.0..1e6).contains(seconds)),
+            seconds: seconds.filter(|_| !is_tunnel),
+            is_write: matches!(self.method, "POST" | "PUT" | "PATCH"),
         })
     }
+}
+
+/// Returns whether a word is a status, or what a server logs if it has sent none.
+pub(super) fn is_status(word: &str) -> bool {
+    matches!(
+        word.as_bytes(),
+        [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] | b"0" | b"000" | b"-1"
+    )
+}
+
+/// Returns whether a word has the form of a method. WebDAV and others add their own.
+pub(super) fn is_method(word: &str) -> bool {
+    word.len() >= 3 && word.bytes().all(|b| b.is_ascii_uppercase() || b == b'-')
+}
+
+fn is_version(word: &str) -> bool {
+    word.starts_with("HTTP/")
+}
+
+/// Parses an address that may have a port. HAProxy and others write IPv6 without brackets.
+pub(super) fn address(word: &str) -> Option<IpAddr> {
+    let with_port = || Some(word.parse::<SocketAddr>().ok()?.ip());
+    let without_brackets = || {
+        let (address, port) = word.rsplit_once(':')?;
+        port.parse::<u16>().ok().and(address.parse().ok())
+    };
+    let address: IpAddr = word
+        .parse()
+        .ok()
+        .or_else(with_port)
+        .or_else(without_brackets)?;
+    Some(address.to_canonical())
 }
 
 /// Identifies the requests that the same code serves. Odd characters, as in an attempt at injection,
 /// make a route of their own.
 pub(super) fn route(method: &str, target: &str) -> u64 {
+    let target = without_host(target);
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"/-_.?=&+,:".contains(&b);
     let mut hasher = DefaultHasher::new();
@@ -79,154 +148,53 @@ pub(super) fn route(method: &str, target: &str) -> u64 {
     hasher.finish()
 }
 
+/// Returns the path and query of a target, which is a whole URL in HAProxy's log of HTTP/2.
+fn without_host(target: &str) -> &str {
+    match target.split_once("://") {
+        Some((scheme, rest)) if !scheme.contains('/') => {
+            rest.find('/').map_or("/", |at| &rest[at..])
+        }
+        _ => target,
+    }
+}
+
+/// Returns whether a line is about one of Hale's own requests.
+pub(super) fn is_own(line: &str) -> bool {
+    ["\"hale\"", "\"hale\\\"", "agent=hale"]
+        .iter()
+        .any(|mark| line.contains(mark))
+}
+
 /// Parses a line in a configured format, or else in a usual one. Hale's own requests are left out.
 pub(super) fn parse(line: &str, formats: &[Format]) -> Option<Request> {
-    if line.len() > MAX_LINE_BYTES {
+    if line.len() > MAX_LINE_BYTES || is_own(line) {
         return None;
     }
-    let configured = formats
-        .iter()
-        .find_map(|format| format.split(line)?.request());
-    let request = configured.or_else(|| match line.starts_with('{') {
-        true => json(line),
-        false => quoted(line)?.request(),
-    });
-    request.filter(|_| !line.contains("\"hale\""))
+    let line = without_colours(line);
+    let configured = |text: &str| formats::splits(formats, text).find_map(|f| f.request());
+
+    // In a file that a syslog daemon writes, the format begins after `program[pid]: `.
+    let message = || {
+        line.split_once("]: ")
+            .filter(|(head, _)| !head.contains('"'))
+    };
+    configured(&line)
+        .or_else(|| configured(message()?.1))
+        .or_else(|| text::parse(&line))
+        .or_else(|| keyed::parse(&line))
 }
 
-/// Parses the formats with a quoted request: common and combined, and HAProxy's `httplog`.
-fn quoted(line: &str) -> Option<Fields<'_>> {
-    let (before, rest) = line.split_once('"')?;
-    // Servers escape the quotes that a client sends.
-    let (end, _) = rest
-        .match_indices('"')
-        .find(|(at, _)| !rest[..*at].ends_with('\\'))?;
-    let (request, mut after) = (&rest[..end], rest[end + 1..].split_ascii_whitespace());
-    request
-        .rsplit(' ')
-        .next()
-        .filter(|version| version.starts_with("HTTP/"))?;
-    let mut words = before.split_ascii_whitespace();
-    let is_address = |word: &&str| {
-        word.parse::<std::net::IpAddr>().is_ok() || word.parse::<std::net::SocketAddr>().is_ok()
-    };
-    let mut fields = Fields {
-        client: words.clone().find(is_address).unwrap_or_default(),
-        ..Fields::default()
-    };
-    fields.set_request(request);
-    match words.find(|word| word.bytes().filter(|b| *b == b'/').count() == 4) {
-        Some(timers) => {
-            fields.seconds = timers
-                .rsplit('/')
-                .next()?
-                .parse()
-                .ok()
-                .map(|ms: f32| ms / 1e3);
-            (fields.status, fields.bytes) = (words.next()?, words.next()?);
-        }
-        None => (fields.status, fields.bytes) = (after.next()?, after.next().unwrap_or_default()),
+/// Removes the control sequences of terminals, which end with a letter (ECMA-48, section 5.4).
+fn without_colours(line: &str) -> Cow<'_, str> {
+    if !line.contains('\x1b') {
+        return Cow::Borrowed(line);
     }
-    Some(fields)
-}
-
-/// Parses the JSON of Caddy, Traefik, Envoy, pino and the usual formats for nginx.
-fn json(line: &str) -> Option<Request> {
-    let root: Value = serde_json::from_str(line).ok()?;
-    let objects = [
-        &root,
-        &root["request"],
-        &root["req"],
-        &root["res"],
-        &root["response"],
-        &root["http"],
-    ];
-    let text = |names: &str| {
-        let mut values = names
-            .split(' ')
-            .flat_map(|name| objects.map(|object| &object[name]));
-        values
-            .find_map(|value| {
-                value
-                    .as_str()
-                    .map(str::to_owned)
-                    .or(value.as_number().map(ToString::to_string))
-            })
-            .unwrap_or_default()
-    };
-    let [status, method, target, request, client, bytes] = [
-        "status status_code statusCode response_code DownstreamStatus",
-        "method request_method RequestMethod",
-        "request_uri uri url path RequestPath",
-        "request",
-        "client_ip remote_ip remote_addr remoteAddress ClientHost ip",
-        "size body_bytes_sent bytes_sent bytes",
-    ]
-    .map(text);
-    let mut fields = Fields {
-        status: &status,
-        method: &method,
-        target: &target,
-        client: &client,
-        bytes: &bytes,
-        seconds: None,
-    };
-    if target.is_empty() {
-        fields.set_request(&request);
-    }
-    // Only Caddy, which nests the request, is known to give `duration` in seconds.
-    let in_seconds = if root["request"].is_object() {
-        "duration"
-    } else {
-        "request_time"
-    };
-    let units = [
-        (in_seconds, 1.0),
-        ("duration_ms latency_ms responseTime", 1e-3),
-        ("Duration", 1e-9),
-    ];
-    fields.seconds = units
-        .iter()
-        .find_map(|(names, unit)| Some(text(names).parse::<f32>().ok()? * unit));
-    fields.request().filter(|_| fields.target.starts_with('/'))
+    let mut pieces = line.split("\x1b[");
+    let first = pieces.next();
+    let is_final = |c: char| c.is_ascii_alphabetic();
+    let rest = pieces.filter_map(|piece| Some(piece.split_once(is_final)?.1));
+    Cow::Owned(first.into_iter().chain(rest).collect())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::served::fuzz::{CONFIGURATION, LINES};
-
-    #[test]
-    fn every_format_gives_the_status_the_route_and_the_duration() {
-        let formats = Format::all_in(CONFIGURATION);
-        for (line, seconds) in LINES {
-            let request = parse(line, &formats).unwrap_or_else(|| panic!("{line}"));
-            assert_eq!(
-                (request.status, request.route),
-                (503, route("GET", "/cart/9")),
-                "{line}"
-            );
-            assert_eq!(
-                request.seconds.map(|s| (s * 10.0).round()),
-                seconds.then_some(25.0),
-                "{line}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_client_cannot_forge_a_status_and_other_lines_are_no_requests() {
-        let status = |line| parse(line, &[]).map(|request| request.status);
-        assert_eq!(
-            status(r#"::1 - - [t] "GET /a HTTP/1.1\" 500 1 HTTP/1.1" 400 5"#),
-            Some(400)
-        );
-        for line in [
-            r#"::1 - - [t] "GET / HTTP/1.1" 500 5 "-" "hale""#,
-            r#"[error] failed, client: ::1, request: "GET / HTTP/1.1", host: "a""#,
-            r#"{"status": 500, "url": "https://partner.example/"}"#,
-        ] {
-            assert_eq!(status(line), None, "{line}");
-        }
-    }
-}
+mod tests;

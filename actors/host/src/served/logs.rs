@@ -2,13 +2,25 @@
 
 use super::MAX_POLL_BYTES;
 use super::formats::Format;
+use super::line;
+use crate::facts::Target;
 use crate::proc::{self, Descriptor, View};
 use crate::{path, proxy_config};
-use std::collections::BTreeSet;
+use serde_json::Value;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
+const MAX_LOGS: usize = 16;
 const MAX_CONFIG_FILES: usize = 200;
+/// A log has an unknown format after this many lines without a request.
+const MAX_UNPARSED_LINES: usize = 5;
+/// The same limit for a log that has had requests, and may also hold stack traces.
+const MAX_LINES_BETWEEN_REQUESTS: usize = 200;
+/// The shortest time between 2 searches for the successor of a log.
+const SUCCESSOR_INTERVAL: Duration = Duration::from_secs(6);
 const SERVERS: [&str; 4] = ["nginx", "apache2", "httpd", "haproxy"];
 
 /// Returns whether a file's name says that it is an access log.
@@ -34,6 +46,72 @@ pub(super) fn written(pid: i32, open: &[Descriptor]) -> BTreeSet<PathBuf> {
             .collect(),
         _ => BTreeSet::new(),
     }
+}
+
+/// Returns the files in the setting `access_log`, which is a path or a list of paths.
+pub(super) fn configured(target: &Target) -> Vec<PathBuf> {
+    let values = match target.settings.get("access_log") {
+        Some(Value::Array(list)) => list.as_slice(),
+        Some(value) => std::slice::from_ref(value),
+        None => &[],
+    };
+    let paths = values.iter().filter_map(Value::as_str);
+    paths
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
+        .collect()
+}
+
+/// Replaces `tails` with the logs to read from now on. `open` has those that the service writes.
+pub(super) fn choose(
+    tails: &mut BTreeMap<PathBuf, Tail>,
+    target: &Target,
+    open: BTreeSet<PathBuf>,
+) {
+    let mut known = std::mem::take(tails);
+    let has_requests = |log: &Path| known.get(log).is_some_and(|tail| tail.has_requests);
+
+    // A log is also closed while the service is down.
+    let closed = known
+        .keys()
+        .filter(|log| !open.contains(*log) && has_requests(log) && path::is_file(log));
+    let closed = Vec::from_iter(closed.map(|log| (false, log.clone())));
+    let open = open
+        .into_iter()
+        .map(|log| (is_named(&log) || has_requests(&log), log));
+
+    // Some servers put the date in the name, so the files of earlier days must give way.
+    let mut found = Vec::from_iter(open.chain(closed));
+    found.sort_by_cached_key(|(is_preferred, log)| Reverse((*is_preferred, modified(log))));
+
+    let found = found.into_iter().map(|(_, log)| log);
+    for log in configured(target).into_iter().chain(found) {
+        if tails.len() < MAX_LOGS && !tails.contains_key(&log) {
+            let mut tail = known.remove(&log).unwrap_or_default();
+            tail.chosen_at = Some(SystemTime::now());
+            tails.insert(log, tail);
+        }
+    }
+}
+
+/// Returns whether a file has appeared beside the access log that was written last, since its last
+/// line and since the logs were chosen. The server may have gone on to that file.
+pub(super) fn may_have_moved(tails: &BTreeMap<PathBuf, Tail>) -> bool {
+    let with_requests = tails.iter().filter(|(_, tail)| tail.has_requests);
+    let Some((log, tail)) = with_requests.max_by_key(|(_, tail)| tail.written_at) else {
+        return false;
+    };
+
+    let is_due = tail.chosen_at.is_some_and(|at| {
+        at.elapsed()
+            .is_ok_and(|elapsed| elapsed >= SUCCESSOR_INTERVAL)
+    });
+    // The clock of file times is coarse, so the last line and the new file may have the same time.
+    is_due && log.parent().and_then(modified) >= tail.chosen_at.max(tail.written_at)
+}
+
+fn modified(file: &Path) -> Option<SystemTime> {
+    path::identify(file).ok()?.modified().ok()
 }
 
 /// Returns the formats in a web server's configuration directory.
@@ -77,11 +155,34 @@ pub(super) struct Tail {
     position: Option<(u64, u64)>,
     /// Whether a line was a request.
     pub(super) has_requests: bool,
+    /// The lines since the last read that had a request.
+    unparsed_lines: usize,
+    chosen_at: Option<SystemTime>,
+    written_at: Option<SystemTime>,
 }
 
 impl Tail {
     pub(super) fn is_new(&self) -> bool {
         self.position.is_none()
+    }
+
+    /// Records whether the text of a read had a request.
+    pub(super) fn note(&mut self, text: &str, has_requests: bool) {
+        self.has_requests |= has_requests;
+        let lines = text.lines().filter(|text| !line::is_own(text));
+        self.unparsed_lines = match has_requests {
+            true => 0,
+            false => self.unparsed_lines.saturating_add(lines.count()),
+        };
+    }
+
+    /// Returns whether the log grows without yielding requests.
+    pub(super) fn has_unknown_format(&self) -> bool {
+        self.unparsed_lines
+            >= match self.has_requests {
+                true => MAX_LINES_BETWEEN_REQUESTS,
+                false => MAX_UNPARSED_LINES,
+            }
     }
 
     /// Returns the newest of the complete lines since the last read, and how many times more there were.
@@ -91,7 +192,9 @@ impl Tail {
             return Ok((String::new(), 1.0));
         }
         let file = path::open(log)?;
-        let (inode, length) = file.metadata().map(|m| (m.ino(), m.len()))?;
+        let metadata = file.metadata()?;
+        let (inode, length) = (metadata.ino(), metadata.len());
+        self.written_at = metadata.modified().ok();
         let offset = if known.0 == inode && known.1 <= length {
             known.1
         } else {
@@ -122,6 +225,64 @@ impl Tail {
 mod tests {
     use super::*;
     use std::io::Write;
+
+    fn create(log: &Path, age_seconds: u64) {
+        let mut file = std::fs::File::create(log).unwrap();
+        file.write_all(b"a request\n").unwrap();
+        let at = SystemTime::now() - Duration::from_secs(age_seconds);
+        file.set_modified(at).unwrap();
+    }
+
+    #[test]
+    fn the_files_of_earlier_days_give_way_to_the_open_one() {
+        for name in ["access.DAY.log", "requests-DAY.txt"] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut tails = BTreeMap::new();
+            for day in 10..50 {
+                let log = directory.path().join(name.replace("DAY", &day.to_string()));
+                create(&log, 100 - day);
+                choose(&mut tails, &Target::default(), [log.clone()].into());
+                tails.get_mut(&log).unwrap().note("", true);
+            }
+            assert_eq!(tails.len(), MAX_LOGS);
+        }
+    }
+
+    #[test]
+    fn a_file_that_appears_after_the_last_line_may_be_the_successor() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("access.1.log");
+        let ago = |seconds| SystemTime::now() - Duration::from_secs(seconds);
+        create(&log, 30);
+        let handle = std::fs::File::open(directory.path()).unwrap();
+        handle.set_modified(ago(90)).unwrap();
+
+        let mut tail = Tail::default();
+        tail.read(&log).unwrap();
+        tail.note("", true);
+        tail.chosen_at = Some(ago(60));
+        let mut tails = BTreeMap::from([(log.clone(), tail)]);
+        assert!(!may_have_moved(&tails));
+
+        create(&directory.path().join("access.2.log"), 0);
+        assert!(may_have_moved(&tails));
+        choose(&mut tails, &Target::default(), [log].into());
+        assert!(!may_have_moved(&tails));
+    }
+
+    #[test]
+    fn the_setting_names_one_log_or_several() {
+        for (setting, count) in [
+            (serde_json::json!("/a.log"), 1),
+            (serde_json::json!(["/a.log", "/b.log", "/a.log"]), 2),
+        ] {
+            let mut target = Target::default();
+            target.settings.insert("access_log".into(), setting);
+            let mut tails = BTreeMap::new();
+            choose(&mut tails, &target, BTreeSet::new());
+            assert_eq!(tails.len(), count);
+        }
+    }
 
     #[test]
     fn it_follows_rotation_and_samples_a_flood() {

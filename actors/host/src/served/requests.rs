@@ -1,7 +1,12 @@
 //! Judges the requests of one service. No I/O; `docs/sources/clients.md` has the rules.
 
-use super::line::Request;
+mod answers;
+mod changes;
+
+use super::line::{ABANDONED, Request};
 use crate::health::{Failure, FailureKind};
+use answers::Answers;
+use changes::Changes;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -14,6 +19,12 @@ const SLICE_REQUESTS: u32 = 2;
 const HORIZON: Duration = Duration::from_secs(900);
 /// A fault that begins this soon after a start is taken to come from it.
 pub(super) const START_PERIOD: Duration = Duration::from_secs(60);
+/// Changed answers may be intended, so they become the norm after this time.
+const NORM_DELAY: Duration = Duration::from_secs(300);
+/// The same time for a service that is known to fail its clients.
+const FAILING_NORM_DELAY: Duration = Duration::from_secs(3600);
+/// A route that usually takes longer may stream its response.
+const MIN_STREAM_SECONDS: f32 = 0.5;
 const MAX_ROUTES: usize = 4096;
 const MIN_FAILURES: u32 = 6;
 /// With fewer successes, a route that one client uses may be part of its crawl.
@@ -35,7 +46,8 @@ enum Harm {
 #[derive(Debug)]
 struct Route {
     seconds: Option<f32>,
-    min_bytes: u32,
+    bytes: Option<f32>,
+    answers: Answers,
     /// Its last success.
     served: (u64, Instant),
     /// When it last served another client than that.
@@ -44,6 +56,31 @@ struct Route {
 }
 
 impl Route {
+    /// Returns whether a request is slow. A download or a stream of events lasts as long as it has
+    /// something to send.
+    fn is_slow(&self, request: &Request) -> bool {
+        let Some((seconds, usual)) = request.seconds.zip(self.seconds) else {
+            return false;
+        };
+        let growth = match request.bytes.zip(self.bytes) {
+            Some((bytes, usual_bytes)) if usual >= MIN_STREAM_SECONDS => {
+                bytes as f32 / usual_bytes.max(1.0)
+            }
+            _ => 1.0,
+        };
+        is_slow(seconds, usual * growth.max(1.0))
+    }
+
+    /// Moves the usual duration and size towards those of a request, by 1 in `parts`.
+    fn learn(&mut self, request: &Request, parts: f32) {
+        let towards = |usual: Option<f32>, new: Option<f32>| match usual.zip(new) {
+            Some((usual, new)) => Some(usual + (new - usual) / parts),
+            None => new.or(usual),
+        };
+        self.seconds = towards(self.seconds, request.seconds);
+        self.bytes = towards(self.bytes, request.bytes.map(|bytes| bytes as f32));
+    }
+
     /// Returns whether a failure depends on what one client asks, rather than on the service.
     fn singles_out(&self, client: u64, served: &[(u64, Instant)], now: Instant) -> bool {
         let is_recent = |at: Instant| now - at < SLICE_TIME;
@@ -67,6 +104,10 @@ struct Counts {
     bad: [u32; 3],
     /// The failures of a client that seems to provoke them.
     singled_out: u32,
+    /// The slow requests that a client abandoned on a route that serves others.
+    impatient: u32,
+    /// Up to 2 of the clients that did so.
+    impatient_clients: BTreeSet<u64>,
     /// The failures with status 502.
     unreached: u32,
     status: u16,
@@ -80,6 +121,9 @@ impl Counts {
         self.total += other.total;
         self.bad = [0, 1, 2].map(|n| self.bad[n] + other.bad[n]);
         self.singled_out += other.singled_out;
+        self.impatient += other.impatient;
+        let impatient_clients = self.impatient_clients.union(&other.impatient_clients);
+        self.impatient_clients = impatient_clients.copied().take(2).collect();
         self.unreached += other.unreached;
         self.status = self.status.max(other.status);
         self.clients = self
@@ -110,7 +154,6 @@ pub struct Rates {
 #[derive(Debug)]
 struct Fault {
     harm: Harm,
-    since: Instant,
     counts: Counts,
 }
 
@@ -125,6 +168,9 @@ pub(super) struct Requests {
     /// The failures and the requests outside faults.
     usual: (f64, f64),
     fault: Option<Fault>,
+    changes: Changes,
+    /// Whether the service fails its clients, by any evidence.
+    pub(super) is_failing: bool,
     pub(super) rates: Rates,
     pub(super) has_durations: bool,
     /// The requests that were served since the last poll, and the others.
@@ -137,7 +183,6 @@ impl Requests {
         let Request {
             status,
             client,
-            bytes,
             seconds,
             ..
         } = request;
@@ -154,7 +199,8 @@ impl Requests {
                 request.route,
                 Route {
                     seconds,
-                    min_bytes: u32::MAX,
+                    bytes: None,
+                    answers: Answers::default(),
                     served: (client, now),
                     served_other_at: None,
                     successes: 0,
@@ -165,9 +211,20 @@ impl Requests {
         let Some(route) = self.routes.get_mut(&request.route) else {
             return;
         };
-        let is_stub = status == 200
-            && route.min_bytes != u32::MAX
-            && bytes.is_some_and(|n| n < 2048 && n < route.min_bytes / 4);
+
+        let is_past = weight == 0.0;
+        let norm_delay = match self.is_failing || self.fault.is_some() {
+            true => FAILING_NORM_DELAY,
+            false => NORM_DELAY,
+        };
+        route.answers.accept_after(norm_delay, now);
+        let is_altered = route.answers.is_stub(&request)
+            || matches!(status, 403 | 404) && !route.answers.is_gone;
+        let answer = route.answers.take(&request, is_past, now);
+        if !is_past {
+            self.changes.record(answer, weight, now);
+        }
+
         let counts = &mut self.current;
         counts.total += 1;
         if status >= 500 {
@@ -178,14 +235,18 @@ impl Requests {
                 status,
                 clients: [client].into(),
                 routes: [request.route].into(),
-                total: 0,
+                ..Counts::default()
             });
-        } else if seconds
-            .zip(route.seconds)
-            .is_some_and(|(now, usual)| is_slow(now, usual))
-        {
+        } else if route.is_slow(&request) {
             counts.bad[Harm::Slow as usize] += 1;
-        } else if is_stub || matches!(status, 403 | 404) {
+            if status == ABANDONED && route.singles_out(client, &self.clients, now) {
+                counts.add(&Counts {
+                    impatient: 1,
+                    impatient_clients: [client].into(),
+                    ..Counts::default()
+                });
+            }
+        } else if is_altered {
             counts.bad[Harm::Altered as usize] += 1;
         } else if status < 400 {
             if route.served.0 != client {
@@ -196,24 +257,12 @@ impl Requests {
             self.clients.retain(|(known, _)| *known != client);
             self.clients.truncate(MIN_OTHER_CLIENTS);
             self.clients.insert(0, (client, now));
-            route.seconds = seconds.map(|now| {
-                route
-                    .seconds
-                    .map_or(now, |usual| usual + (now - usual) / 50.0)
-            });
-            route.min_bytes = route
-                .min_bytes
-                .min(bytes.filter(|_| status == 200).unwrap_or(u32::MAX));
+            route.learn(&request, 50.0);
         }
+
         // What the log held before the watch began is usual by definition.
-        if weight == 0.0 && status < 400 {
-            route.seconds = route
-                .seconds
-                .zip(seconds)
-                .map(|(usual, now)| usual + (now - usual) / 10.0);
-            route.min_bytes = route
-                .min_bytes
-                .min(bytes.filter(|_| status == 200).unwrap_or(u32::MAX));
+        if is_past && status < 400 {
+            route.learn(&request, 10.0);
         }
     }
 
@@ -241,6 +290,13 @@ impl Requests {
     pub(super) fn reset(&mut self) {
         (self.current, self.fault) = Default::default();
         self.polls.clear();
+        self.changes.reset();
+    }
+
+    /// Describes how the answers deviate from the usual ones, if they do. Unlike a fault, that needs
+    /// other evidence to count.
+    pub(super) fn deviation(&self, now: Instant) -> Option<String> {
+        self.changes.deviation(now)
     }
 
     /// Returns whether a route has served a client recently.
@@ -280,6 +336,7 @@ impl Requests {
 
     /// Ends a poll. `started_at` is the time at which the service was last seen to start.
     pub(super) fn judge(&mut self, now: Instant, started_at: Option<Instant>) {
+        self.changes.judge(now);
         if self.current.total > 0 {
             self.polls
                 .push_front((now, std::mem::take(&mut self.current)));
@@ -291,11 +348,6 @@ impl Requests {
         }
         match &self.fault {
             None => self.fault = self.lasting(now, started_at),
-            // Other answers may be intended, so they become the norm.
-            Some(fault) if fault.harm == Harm::Altered && now - fault.since > 4 * HORIZON => {
-                self.routes.clear();
-                self.reset();
-            }
             Some(fault) => {
                 // Enough requests that the fault would have shown in them.
                 let needed = (5.0 / fault.counts.share(fault.harm)) as u32 - 2;
@@ -327,11 +379,7 @@ impl Requests {
                         .all(|(_, slice)| slice.share(*harm) >= self.threshold(*harm))
                     && is_of_service(*harm, &counts, since, started_at)
             })?;
-        Some(Fault {
-            harm,
-            since,
-            counts,
-        })
+        Some(Fault { harm, counts })
     }
 
     /// Returns whether the newest requests look like the beginning of a fault.
@@ -340,12 +388,13 @@ impl Requests {
             .slices(now, SLICE_TIME / 2, 1)
             .next()
             .filter(|(at, _)| now - *at < 2 * SLICE_TIME);
-        newest.is_some_and(|(at, counts)| {
+        let may_fail = newest.is_some_and(|(at, counts)| {
             [Harm::Failed, Harm::Altered].into_iter().any(|harm| {
                 counts.share(harm) >= self.threshold(harm)
                     && is_of_service(harm, &counts, at, started_at)
             })
-        })
+        });
+        may_fail || self.changes.is_in_doubt(now)
     }
 
     /// Returns whether there is a fault in which all failed requests come from one address.
@@ -356,7 +405,7 @@ impl Requests {
 
     /// Returns the fault. Its status is 502 only if most failures have that.
     pub(super) fn failure(&self) -> Option<Failure> {
-        let Fault { harm, counts, .. } = self.fault.as_ref()?;
+        let Fault { harm, counts } = self.fault.as_ref()?;
         let percent = (100.0 * counts.share(*harm)).round();
         let is_broad = counts.clients.len() > 1 && counts.routes.len() > 1 && percent >= 50.0;
         let status = match counts.status {
@@ -397,7 +446,10 @@ pub(super) fn is_slow(seconds: f32, usual: f32) -> bool {
 fn is_of_service(harm: Harm, counts: &Counts, since: Instant, started_at: Option<Instant>) -> bool {
     match harm {
         Harm::Failed => counts.clients.len() > 1 || 2 * counts.singled_out <= counts.bad[0],
-        Harm::Slow => true,
+        Harm::Slow => {
+            counts.impatient_clients.len() > 1
+                || 2 * counts.impatient <= counts.bad[Harm::Slow as usize]
+        }
         Harm::Altered => {
             started_at.is_some_and(|at| since.saturating_duration_since(at) < START_PERIOD)
         }

@@ -10,6 +10,7 @@ fn get(client: u64, target: &str, status: u16) -> Request {
         client,
         bytes: Some(9000),
         seconds: Some(0.02),
+        is_write: false,
     }
 }
 
@@ -19,8 +20,40 @@ fn fault(
     restarts: bool,
     change: impl Fn(u64, &mut Vec<Request>),
 ) -> Option<(FailureKind, u64, u64)> {
-    let (origin, mut requests, mut found) = (Instant::now(), Requests::default(), None);
-    for second in (0..600).step_by(2) {
+    let mut found = None;
+    play(interval, restarts, 300, change, |second, requests, _| {
+        if let Some(failure) = requests.failure() {
+            found.get_or_insert((failure.kind, second, 0)).2 = second;
+        }
+    });
+    found
+}
+
+/// Returns the first and the last second of the deviation, for a change that lasts `until` then.
+fn deviation(
+    interval: u64,
+    until: u64,
+    change: impl Fn(u64, &mut Vec<Request>),
+) -> Option<(u64, u64)> {
+    let mut found = None;
+    play(interval, false, until, change, |second, requests, now| {
+        if requests.deviation(now).is_some() {
+            found.get_or_insert((second, 0)).1 = second;
+        }
+    });
+    found
+}
+
+fn play(
+    interval: u64,
+    restarts: bool,
+    until: u64,
+    change: impl Fn(u64, &mut Vec<Request>),
+    mut observe: impl FnMut(u64, &Requests, Instant),
+) {
+    let origin = Instant::now();
+    let mut requests = Requests::default();
+    for second in (0..until + 300).step_by(2) {
         let now = origin + Duration::from_secs(second);
         let usual = [
             (1, "/"),
@@ -35,7 +68,7 @@ fn fault(
         } else {
             usize::from(second % interval == 0)
         });
-        if (100..300).contains(&second) {
+        if (100..until).contains(&second) {
             change(second, &mut all);
         }
         all.into_iter()
@@ -44,11 +77,8 @@ fn fault(
             now,
             (restarts && second >= 100).then(|| origin + Duration::from_secs(100)),
         );
-        if let Some(failure) = requests.failure() {
-            found.get_or_insert((failure.kind, second, 0)).2 = second;
-        }
+        observe(second, &requests, now);
     }
-    found
 }
 
 fn each(change: impl Fn(&mut Request)) -> impl Fn(u64, &mut Vec<Request>) {
@@ -132,6 +162,141 @@ fn occasional_failures_count_if_all_clients_share_one_address() {
         all.push(get(6, "/health", 200));
     };
     assert!(fault(2, false, behind_balancer).is_some());
+}
+
+fn abandon(request: &mut Request) {
+    request.status = ABANDONED;
+    request.seconds = None;
+}
+
+#[test]
+fn sparse_requests_show_a_fault_within_45_seconds() {
+    let (_, first, _) = fault(6, false, each(|r| r.status = 500)).unwrap();
+    assert!(first <= 145, "{first}");
+}
+
+#[test]
+fn answers_that_change_for_all_clients_are_a_deviation_and_no_fault() {
+    let changes: [fn(&mut Request); 7] = [
+        abandon,
+        |r| r.status = 301,
+        |r| r.status = 400,
+        |r| r.status = 401,
+        |r| r.status = 404,
+        |r| r.bytes = Some(0),
+        |r| r.bytes = Some(400),
+    ];
+    for (n, change) in changes.into_iter().enumerate() {
+        for interval in [2, 6] {
+            let (first, last) = deviation(interval, 300, each(change)).unwrap();
+            assert!((115..=130).contains(&first), "{n}: {first}");
+            assert!((298..=312).contains(&last), "{n}: {last}");
+            assert_eq!(fault(interval, false, each(change)), None, "{n}");
+        }
+    }
+}
+
+#[test]
+fn one_route_deviates_while_the_others_work() {
+    let changes: [fn(&mut Request); 3] = [abandon, |r| r.status = 404, |r| r.bytes = Some(0)];
+    for change in changes {
+        assert!(deviation(2, 300, |_, all| all[2..4].iter_mut().for_each(change)).is_some());
+    }
+
+    let error_in_reply = |_, all: &mut Vec<Request>| {
+        for request in &mut all[2..4] {
+            request.is_write = true;
+            request.bytes = Some(14_000);
+        }
+    };
+    assert!(deviation(2, 300, error_in_reply).is_some());
+}
+
+#[test]
+fn a_new_front_page_a_login_and_a_warm_cache_are_no_deviation() {
+    for bytes in [300, 3000, 90_000] {
+        let front_page = |_, all: &mut Vec<Request>| {
+            all[..2].iter_mut().for_each(|r| r.bytes = Some(bytes));
+        };
+        assert_eq!(deviation(2, 300, front_page), None, "{bytes}");
+    }
+
+    let login = |_, all: &mut Vec<Request>| {
+        all.iter_mut().for_each(|r| r.status = 302);
+        let followed = Vec::from_iter(all.iter().map(|r| get(r.client, "/login", 200)));
+        all.extend(followed);
+    };
+    let cached = |r: &mut Request| {
+        r.status = 304;
+        r.bytes = Some(0);
+    };
+    for interval in [2, 6] {
+        assert_eq!(deviation(interval, 300, login), None);
+        assert_eq!(deviation(interval, 300, each(cached)), None);
+        assert_eq!(fault(interval, true, login), None);
+        assert_eq!(fault(interval, true, each(cached)), None);
+    }
+}
+
+#[test]
+fn impatient_crawlers_are_no_deviation() {
+    // They share a route with other clients, or have one to themselves.
+    for target in ["/item/9", "/archive"] {
+        let crawl = |second, all: &mut Vec<Request>| {
+            for client in 10..60 {
+                let mut request = get(client, target, 200);
+                if second > 104 {
+                    abandon(&mut request);
+                }
+                all.extend((second > 104 || client < 12).then_some(request));
+            }
+        };
+        assert_eq!(deviation(2, 300, crawl), None, "{target}");
+    }
+
+    let leave_at_once = |r: &mut Request| r.status = ABANDONED;
+    assert_eq!(deviation(2, 300, each(leave_at_once)), None);
+
+    let waits_2_seconds = Request {
+        seconds: Some(2.0),
+        ..get(9, "/item/9", ABANDONED)
+    };
+    let crawl = |_, all: &mut Vec<Request>| all.extend([waits_2_seconds; 50]);
+    assert_eq!(fault(2, false, crawl), None);
+}
+
+#[test]
+fn clients_that_wait_in_vain_are_a_fault_if_the_log_has_durations() {
+    let hang = |r: &mut Request| {
+        r.status = ABANDONED;
+        r.seconds = Some(4.0);
+    };
+    for interval in [2, 4] {
+        let (kind, first, _) = fault(interval, false, each(hang)).unwrap();
+        assert!(kind == FailureKind::RequestsSlow && first <= 145, "{first}");
+    }
+}
+
+#[test]
+fn a_change_that_nothing_confirms_becomes_the_norm() {
+    let (_, last) = deviation(2, 2000, each(|r| r.bytes = Some(400))).unwrap();
+    assert!((390..460).contains(&last), "{last}");
+}
+
+#[test]
+fn a_stream_that_lasts_longer_and_sends_more_is_not_slow() {
+    for (bytes, is_fault) in [(900_000, false), (9000, true)] {
+        let streams = |second, all: &mut Vec<Request>| {
+            let is_long = second > 150;
+            let stream = Request {
+                seconds: Some(if is_long { 100.0 } else { 1.0 }),
+                bytes: Some(if is_long { bytes } else { 9000 }),
+                ..get(3, "/events", 200)
+            };
+            all.extend([stream; 20]);
+        };
+        assert_eq!(fault(2, false, streams).is_some(), is_fault, "{bytes}");
+    }
 }
 
 #[test]
