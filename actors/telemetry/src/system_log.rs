@@ -133,7 +133,7 @@ impl SystemLog {
         found.samples.extend(samples);
         found.events.extend(events);
         found.drops.merge(&drops);
-        found.events.append(&mut self.cron.failures);
+        self.cron.flush(at, found);
         found.jobs.extend(self.services.take_jobs());
         found.jobs.extend(self.others.take_jobs());
     }

@@ -15,6 +15,8 @@ const NORMAL_SPREADS: f64 = 3.0;
 const RECOVERED_SHARE: f64 = 0.25;
 /// The prefix of series that count log lines. They fall when the log goes quiet.
 const LOG_SERIES: &str = "log.";
+/// The prefix of the origin of an event about a cron job.
+const CRON_ORIGIN: &str = "cron job of ";
 
 /// The reason why an incident without signals cannot be called recovered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub enum Doubt {
     StateLost,
     /// A run left changes that it should have rolled back.
     ChangesLeft,
+    /// A cron job failed, and no later run has been seen to succeed.
+    JobNotRerun,
 }
 
 impl fmt::Display for Doubt {
@@ -52,6 +56,7 @@ impl fmt::Display for Doubt {
             }
             Self::CheckNotPassing(check) => write!(f, "the check {check} has not passed again"),
             Self::ChangesLeft => write!(f, "a run did not complete its rollback"),
+            Self::JobNotRerun => write!(f, "the job has not run successfully since"),
             Self::StateLost => write!(f, "the node lost the incident's state in a restart"),
         }
     }
@@ -170,7 +175,16 @@ impl Recovery {
         });
         let only_logged = (self.0.is_empty() && !is_polled).then_some(Doubt::OnlyLogged);
         let of_series = || self.0.iter().find_map(Tracked::doubt);
-        not_passing.or_else(of_series).or(only_logged)
+
+        // The reports of a failed job also stop when the node restarts or the job is removed.
+        let failed_jobs = &snapshot["metrics"]["cron"]["job_failed"];
+        let awaits_run = incident.events.iter().any(|event| {
+            event.source == EventSource::Sensor
+                && event.origin.starts_with(CRON_ORIGIN)
+                && failed_jobs[&event.origin].as_f64() != Some(0.0)
+        });
+        let not_rerun = awaits_run.then_some(Doubt::JobNotRerun);
+        not_passing.or_else(of_series).or(not_rerun).or(only_logged)
     }
 
     /// Returns whether a series is down or full, or was and is no longer reported.
@@ -207,4 +221,35 @@ fn is_measurement(anomaly: &Anomaly) -> bool {
     anomaly.severity >= Severity::Warning
         && !reading.series.metric.starts_with(LOG_SERIES)
         && (reading.value - reading.baseline.expected).is_finite()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::incident::tests::{at, cycle, line};
+    use crate::incident::{Correlator, Settings};
+    use hale_model::{Event, EventKind};
+    use serde_json::json;
+
+    #[test]
+    fn each_cron_job_has_an_incident_that_only_its_successful_run_ends() {
+        let names = ["cron job of root: export", "cron job of root: backup"];
+        let failures = names.map(|name| Event {
+            source: EventSource::Sensor,
+            kind: EventKind::Unknown,
+            origin: name.into(),
+            ..line(None, Level::Error, "a cron job failed", 1)
+        });
+        let mut correlator = Correlator::new(Settings::default());
+        correlator.on_guarded(at(0), &cycle(0, &[], &failures), |_, _| true);
+        assert_eq!(correlator.open().count(), 2);
+
+        let snapshot =
+            json!({"metrics": {"cron": {"job_failed": {"cron job of root: export": 0}}}});
+        for incident in correlator.open() {
+            let has_run = incident.events[0].origin == names[0];
+            let doubt = Recovery::default().doubt(incident, &snapshot);
+            assert_eq!(doubt, (!has_run).then_some(Doubt::JobNotRerun));
+        }
+    }
 }
