@@ -1,6 +1,7 @@
 //! `facts.certificate`: the TLS certificate that a server presents, compared with the one on disk.
 
 mod handshake;
+pub(crate) mod pem;
 
 use super::{Facts, Read, Target, blocking, process, tool};
 use crate::ReadError;
@@ -9,7 +10,7 @@ use crate::tls::x509::X509;
 use futures_util::future::join_all;
 use hale_model::Timestamp;
 use rustls::crypto::aws_lc_rs::{default_provider, sign};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -167,7 +168,7 @@ fn starttls<'a>(target: &'a Target, address: &str) -> &'a str {
 
 /// Returns the public half of the private key in a PEM file.
 pub(crate) fn public_key(pem: &[u8]) -> Option<Vec<u8>> {
-    let key = sign::any_supported_type(&PrivateKeyDer::from_pem_slice(pem).ok()?).ok()?;
+    let key = sign::any_supported_type(&pem::private_key(pem)?).ok()?;
     Some(key.public_key()?.to_vec())
 }
 
@@ -184,9 +185,7 @@ struct PemFile {
 
 fn certificates(path: &str, max_bytes: usize) -> Vec<CertificateDer<'static>> {
     let pem = files::read_at(path, 0, max_bytes).unwrap_or_default();
-    CertificateDer::pem_slice_iter(&pem)
-        .map_while(Result::ok)
-        .collect()
+    pem::certificates(&pem, usize::MAX)
 }
 
 fn find(target: &Target, served: &X509) -> Option<PemFile> {
@@ -279,6 +278,7 @@ impl PemFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rustls::pki_types::{PrivateKeyDer, pem::PemObject};
     use serde_json::json;
     use std::sync::Arc;
 

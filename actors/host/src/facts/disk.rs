@@ -2,13 +2,13 @@
 
 use super::{Facts, Read, Target, blocking};
 use crate::ReadError;
-use crate::files;
+use crate::fstab;
 use crate::path::{self, Last};
-use crate::proc::mounts::{self, Mount};
+use crate::proc::mounts;
 use rustix::fs::StatVfsMountFlags;
 use serde::Serialize;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The file system of the target's `path`. Without one, that of the incident's mount or directory,
 /// the service's `data_dir` or `log_dir`, or `/`. It always applies.
@@ -93,7 +93,7 @@ pub(super) fn inspect(target: &Target) -> Result<Disk, ReadError> {
         inodes_used_percent: percent(stat.f_files.saturating_sub(stat.f_ffree), stat.f_files),
         is_read_only: stat.f_flag.contains(StatVfsMountFlags::RDONLY),
         is_affected: label("mount").is_none_or(|mount| device_of(Path::new(mount)) == device),
-        missing_mount: missing_mount(path, &files::read_config("/etc/fstab")?, &mounts::all()?),
+        missing_mount: missing_mount(path, &fstab::read(&mounts::all()?)?),
         device: device.unwrap_or_default(),
         largest_bytes: directories
             .filter_map(|c| Some(c["amount"].as_f64()? as u64))
@@ -105,20 +105,13 @@ fn percent(part: u64, whole: u64) -> f64 {
     (1000.0 * part as f64 / whole.max(1) as f64).round() / 10.0
 }
 
-/// Returns the mount points of a table in the format of fstab(5), except those with `noauto`.
-pub(crate) fn mount_points(table: &str) -> impl Iterator<Item = PathBuf> {
-    table.lines().filter_map(|line| {
-        let mut fields = line.split_whitespace();
-        let (point, options) = (fields.nth(1)?, fields.nth(1).unwrap_or_default());
-        let is_automatic = !options.split(',').any(|option| option == "noauto");
-        is_automatic.then(|| point.replace("\\040", " ").into())
-    })
-}
-
-fn missing_mount(path: &str, fstab: &str, mounts: &[Mount]) -> Option<String> {
-    let mut above = mount_points(fstab).filter(|point| Path::new(path).starts_with(point));
-    let missing = above.find(|point| mounts.iter().all(|mount| mount.point != *point))?;
-    Some(missing.to_string_lossy().into_owned())
+fn missing_mount(path: &str, entries: &[fstab::Entry]) -> Option<String> {
+    let real = fstab::without_links(Path::new(path));
+    let is_above = |entry: &fstab::Entry| {
+        Path::new(path).starts_with(&entry.written) || real.starts_with(&entry.point)
+    };
+    let missing = entries.iter().find(|e| !e.is_mounted && is_above(e))?;
+    Some(missing.written.to_string_lossy().into_owned())
 }
 
 #[cfg(test)]
@@ -131,12 +124,36 @@ mod tests {
         let fstab = "UUID=1 / ext4 defaults 0 1\n/dev/sdb /srv/my\\040data/ xfs defaults\n\
                      /dev/sr0 /media iso9660 ro,noauto 0 0\n";
         let mounts = mounts::parse(b"1 1 8:1 / / rw - ext4 /dev/sda1 rw");
-        let missing = |path| missing_mount(path, fstab, &mounts);
+        let missing = |path| missing_mount(path, &fstab::entries(fstab, &mounts));
         assert_eq!(missing("/srv/my data/a").as_deref(), Some("/srv/my data/"));
         assert_eq!(
             (missing("/srv/my database"), missing("/media/a")),
             (None, None)
         );
+    }
+
+    #[test]
+    fn an_entry_may_lead_through_a_link_and_have_a_hash_sign_in_its_source() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().canonicalize().unwrap();
+        std::fs::create_dir_all(root.join("real/data")).unwrap();
+        std::os::unix::fs::symlink("real", root.join("link")).unwrap();
+        let root = root.display();
+
+        let fstab = format!(
+            "s3fs#bucket {root}/link/data fuse _netdev 0 0\r\n  #/dev/sdb {root} ext4 defaults\n"
+        );
+        let mounted = format!("1 1 8:1 / {root}/real/data rw - fuse s3fs rw");
+        for path in ["link/data/a", "real/data/a"].map(|below| format!("{root}/{below}")) {
+            let missing = |table: &str| {
+                missing_mount(
+                    &path,
+                    &fstab::entries(&fstab, &mounts::parse(table.as_bytes())),
+                )
+            };
+            assert_eq!(missing(&mounted), None);
+            assert_eq!(missing(""), Some(format!("{root}/link/data")));
+        }
     }
 
     #[test]

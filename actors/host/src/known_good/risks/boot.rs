@@ -1,12 +1,12 @@
 //! Finds a service or a volume that a reboot would not bring back.
 
-use crate::facts::{Facts, blocking, disk, unit};
+use crate::facts::{Facts, blocking, unit};
 use crate::known_good::layout;
-use crate::{Properties, ReadError, files, systemd};
+use crate::{Properties, ReadError, fstab, systemd};
 use hale_model::risk::{Kind, Risk};
 use std::collections::BTreeSet;
 
-const PROPERTIES: &str = "Id,ActiveState,Type,UnitFileState,Transient,ActiveEnterTimestampMonotonic,\
+const PROPERTIES: &str = "Id,Names,ActiveState,Type,UnitFileState,Transient,ActiveEnterTimestampMonotonic,\
     WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,FragmentPath";
 const STARTERS: [&str; 5] = [
     "WantedBy",
@@ -16,7 +16,12 @@ const STARTERS: [&str; 5] = [
     "TriggeredBy",
 ];
 /// How many units deep the search for one that starts at boot goes.
-const MAX_DEPTH: usize = 4;
+const MAX_DEPTH: usize = 8;
+/// Limit on the units of one step of that search.
+const MAX_STARTERS: usize = 128;
+/// Every ordinary boot reaches these targets, whatever the default one is.
+const BOOT_TARGETS: &str = "basic.target default.target local-fs.target multi-user.target \
+    paths.target remote-fs.target sockets.target sysinit.target timers.target";
 /// Other programs than systemd mount these.
 const MANAGED_TYPES: &str = "autofs overlay squashfs zfs";
 const MANAGED_PLACES: &str =
@@ -52,6 +57,12 @@ pub(super) async fn risks(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
             "disabled" | "enabled-runtime" | "generated" => {
                 format!("run `systemctl enable {name}`")
             }
+            "enabled" => match starters(&own).next() {
+                Some(starter) => format!("enable {starter}, which starts it"),
+                None => "enable the target that its [Install] section names, or run \
+                         `systemctl daemon-reload` if that is enabled"
+                    .into(),
+            },
             "transient" => "write a unit file for it, and enable that".into(),
             _ => format!(
                 "add an [Install] section to {}, and enable the unit",
@@ -87,38 +98,49 @@ pub(super) async fn risks(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
     Ok(risks)
 }
 
-/// Returns whether a unit is enabled, or a target or an enabled unit pulls it in.
+fn starters(unit: &Properties) -> impl Iterator<Item = &str> {
+    STARTERS.into_iter().flat_map(|key| unit.list(key))
+}
+
+/// Returns whether the units that pull a unit in lead to the default target. That a unit is enabled
+/// says only that some other one wants it, which may be disabled.
 async fn starts_at_boot(own: &Properties) -> Result<bool, ReadError> {
     let mut units = vec![own.clone()];
+    let mut seen = BTreeSet::new();
     for _ in 0..MAX_DEPTH {
-        let starters = BTreeSet::from_iter(
-            units
-                .iter()
-                .flat_map(|u| STARTERS.map(|key| u.list(key)))
-                .flatten(),
-        );
-        if units.iter().any(|u| u.get("UnitFileState") == "enabled")
-            || starters.iter().any(|name| name.ends_with(".target"))
-        {
+        let Some(next) = next_starters(&units, &mut seen) else {
             return Ok(true);
-        } else if starters.is_empty() {
-            break;
-        }
-        units = unit::show(&Vec::from_iter(starters), PROPERTIES).await?;
+        };
+        units = unit::show(&Vec::from_iter(next.iter().map(String::as_str)), PROPERTIES).await?;
     }
     Ok(false)
+}
+
+/// Returns the starters of `units` that are not yet `seen`, or `None` if a boot starts one of them.
+fn next_starters(units: &[Properties], seen: &mut BTreeSet<String>) -> Option<Vec<String>> {
+    let all = || units.iter().flat_map(starters);
+    let mut aliases = units.iter().flat_map(|unit| unit.list("Names"));
+    let is_started = aliases.any(|name| name == "default.target")
+        || all().any(|name| layout::is_in(BOOT_TARGETS, name) || name.ends_with(".device"));
+
+    let new = all()
+        .map(str::to_owned)
+        .filter(|name| seen.insert(name.clone()));
+    (!is_started).then(|| new.take(MAX_STARTERS).collect())
 }
 
 async fn is_mounted_by_hand(point: &str) -> Result<bool, ReadError> {
     let path = std::path::PathBuf::from(point);
     let is_listed = blocking(move || {
-        let is_automounted = crate::proc::mounts::all()?
+        let mounts = crate::proc::mounts::all()?;
+        let is_automounted = mounts
             .iter()
             .any(|m| m.kind == "autofs" && path.starts_with(&m.point));
         Ok::<_, ReadError>(
             is_automounted
-                || disk::mount_points(&files::read_config("/etc/fstab")?)
-                    .any(|listed| listed == path),
+                || fstab::read(&mounts)?
+                    .iter()
+                    .any(|entry| entry.point == path),
         )
     });
     if is_listed.await?? {
@@ -140,4 +162,52 @@ async fn is_mounted_by_hand(point: &str) -> Result<bool, ReadError> {
     let is_late = since(own) > early.iter().filter_map(since).min();
     let has_unit = !own.get("FragmentPath").is_empty() && own.get("Transient") != "yes";
     Ok(own.get("ActiveState") == "active" && is_late && !(has_unit && starts_at_boot(own).await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a boot starts the first of these units.
+    fn is_started(units: &[&str]) -> bool {
+        let all = Vec::from_iter(
+            units
+                .iter()
+                .map(|u| Properties::parse(&u.replace(' ', "\n"))),
+        );
+        let mut current = vec![all[0].clone()];
+        let mut seen = BTreeSet::new();
+        while let Some(next) = next_starters(&current, &mut seen) {
+            if next.is_empty() {
+                return false;
+            }
+            let named = all
+                .iter()
+                .filter(|u| next.iter().any(|name| name == u.id()));
+            current = named.cloned().collect();
+        }
+        true
+    }
+
+    #[test]
+    fn a_unit_starts_at_boot_only_if_what_wants_it_does() {
+        let unit = "Id=a.service UnitFileState=enabled WantedBy=shop.target";
+        for (target, expected) in [
+            ("Id=shop.target WantedBy=multi-user.target", true),
+            ("Id=shop.target Names=default.target", true),
+            ("Id=shop.target WantedBy=dev-sdb.device", true),
+            ("Id=shop.target UnitFileState=disabled", false),
+            ("Id=shop.target RequiredBy=a.service", false),
+            (
+                "Id=shop.target UnitFileState=enabled WantedBy=b.target",
+                false,
+            ),
+        ] {
+            assert_eq!(is_started(&[unit, target]), expected, "{target}");
+        }
+        assert!(is_started(&[
+            "Id=a.service TriggeredBy=a.socket",
+            "Id=a.socket WantedBy=sockets.target"
+        ]));
+    }
 }

@@ -1,13 +1,12 @@
 //! Finds the certificates of a service that expire soon or do not match their keys. No I/O.
 
-use crate::facts::certificate::public_key;
+use crate::facts::certificate::{pem, public_key};
 use crate::known_good::scan::Scan;
 use crate::known_good::{Snapshot, layout, now};
 use crate::tls::x509::X509;
 use hale_model::human::{span, utc};
 use hale_model::risk::{Kind, Risk};
 use hale_model::{Digest, Timestamp};
-use rustls::pki_types::{CertificateDer, pem::PemObject};
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,10 +14,11 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// A longer list is a store of authorities, some of which have always expired.
 const MAX_CHAIN: usize = 5;
 
-/// The first certificate and the key of each PEM file.
+/// The first certificate, the rest of the chain and the key of each PEM file.
 #[derive(Default)]
 struct Pems<'a> {
     certificates: Vec<(&'a Path, X509)>,
+    issuers: Vec<(&'a Path, X509)>,
     keys: Vec<(&'a Path, Vec<u8>)>,
 }
 
@@ -26,25 +26,37 @@ impl<'a> Pems<'a> {
     fn of(state: &'a Snapshot, read: impl Fn(&Path, &Digest) -> Option<Vec<u8>>) -> Self {
         let mut all = Self::default();
         for (path, file) in state.files.iter().filter(|(path, _)| layout::is_key(path)) {
-            let pem = file
-                .content
-                .and_then(|digest| read(path, &digest))
-                .unwrap_or_default();
-            let chain = Vec::from_iter(
-                CertificateDer::pem_slice_iter(&pem)
-                    .map_while(Result::ok)
-                    .take(MAX_CHAIN + 1),
-            );
-            let leaf = chain
-                .first()
-                .filter(|_| chain.len() <= MAX_CHAIN)
-                .and_then(|der| X509::parse(der));
-            all.certificates
-                .extend(leaf.map(|leaf| (path.as_path(), leaf)));
-            all.keys
-                .extend(public_key(&pem).map(|key| (path.as_path(), key)));
+            let text = file.content.and_then(|digest| read(path, &digest));
+            all.add(path, &text.unwrap_or_default());
         }
         all
+    }
+
+    fn add(&mut self, path: &'a Path, text: &[u8]) {
+        self.keys.extend(public_key(text).map(|key| (path, key)));
+
+        let chain = pem::certificates(text, MAX_CHAIN + 1);
+        if chain.len() <= MAX_CHAIN {
+            let mut parsed = chain.iter().map(|der| Some((path, X509::parse(der)?)));
+            self.certificates.extend(parsed.next().flatten());
+            self.issuers.extend(parsed.flatten());
+        }
+    }
+
+    /// Returns a risk for each file with a certificate that expires soon.
+    fn expiring(&self) -> Vec<Risk> {
+        let of_file = |(path, leaf): &(&Path, X509)| {
+            let mut issuers = self.issuers.iter().filter(|(other, _)| other == path);
+            let of_issuer = issuers.find_map(|(_, issuer)| {
+                let subject = "has an intermediate certificate that ";
+                let remedy = "get the current chain from the issuer, and reload the service";
+                expiry(path, subject, issuer, remedy)
+            });
+            let own = expiry(path, "", leaf, "renew it, and reload the service");
+            let risks = of_issuer.into_iter().chain(own);
+            risks.max_by_key(|risk| risk.is_imminent)
+        };
+        self.certificates.iter().filter_map(of_file).collect()
     }
 
     fn unpaired_keys(&self) -> impl Iterator<Item = &(&'a Path, Vec<u8>)> {
@@ -75,11 +87,7 @@ pub(super) fn risks(
     let earlier = Pems::of(known, |path, digest| {
         loaded(digest).filter(|_| !known.unloaded.contains(path))
     });
-    let expiring = current
-        .certificates
-        .iter()
-        .filter_map(|(path, c)| expiry(path, c, "renew it, and reload the service"));
-    let mut risks = Vec::from_iter(expiring);
+    let mut risks = current.expiring();
     let is_changed =
         |path: &Path| known.unloaded.contains(path) || !known.has_same_file(&scan.state, path);
     for (key, _) in current.unpaired_keys() {
@@ -111,6 +119,7 @@ pub(super) fn risks(
     let renewed = replaced.find_map(|(path, old)| {
         let risk = expiry(
             path,
+            "",
             old,
             "reload the service, which still serves the version before the renewal",
         )?;
@@ -149,12 +158,13 @@ fn is_named(scan: &Scan, path: &Path) -> bool {
             .any(|text| text.lines().any(mentions))
 }
 
-fn expiry(path: &Path, certificate: &X509, remedy: &str) -> Option<Risk> {
+/// `subject` is empty for the first certificate of a file.
+fn expiry(path: &Path, subject: &str, certificate: &X509, remedy: &str) -> Option<Risk> {
     let (from, until) = (certificate.not_before, certificate.not_after);
     let left = time_left(from, until, now())?;
     let predicate = match left.is_zero() {
-        true => format!("expired at {}", utc(until)),
-        false => format!("expires in {}, at {}", span(left), utc(until)),
+        true => format!("{subject}expired at {}", utc(until)),
+        false => format!("{subject}expires in {}, at {}", span(left), utc(until)),
     };
     Some(Risk {
         is_imminent: left < 7 * DAY,
@@ -170,6 +180,37 @@ fn time_left(from: Timestamp, until: Timestamp, now: Timestamp) -> Option<Durati
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base64::prelude::{BASE64_STANDARD, Engine};
+
+    const EXPIRED: &str = include_str!("../../facts/certificate/samples/old.pem");
+    const VALID: &str = include_str!("../../facts/certificate/samples/new.pem");
+
+    #[test]
+    fn an_expiry_is_found_anywhere_in_a_chain_and_in_any_form_of_pem() {
+        // OpenSSL's settings for a certificate that is trusted for servers.
+        let settings = b"\x30\x0c\x30\x0a\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01";
+        let der = pem::certificates(EXPIRED.as_bytes(), 1).remove(0);
+        let body = BASE64_STANDARD.encode([&der[..], &settings[..]].concat());
+        let label = "TRUSTED CERTIFICATE";
+
+        for (text, count) in [
+            (format!("{VALID}{VALID}"), 0),
+            (format!("{VALID}{EXPIRED}"), 1),
+            (format!("{EXPIRED}{EXPIRED}"), 1),
+            (format!("\u{feff}{EXPIRED}").replace('\n', "\r\n"), 1),
+            (format!("\u{feff}{VALID}\u{feff}{EXPIRED}"), 1),
+            (EXPIRED.replace(" CERTIFICATE", " X509 CERTIFICATE"), 1),
+            (
+                format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n"),
+                1,
+            ),
+            (EXPIRED.repeat(MAX_CHAIN + 1), 0),
+        ] {
+            let mut pems = Pems::default();
+            pems.add(Path::new("/etc/shop/chain.pem"), text.as_bytes());
+            assert_eq!(pems.expiring().len(), count, "{text}");
+        }
+    }
 
     #[test]
     fn a_certificate_expires_soon_only_for_its_lifetime() {
