@@ -4,13 +4,12 @@ use serde_json::Value;
 
 /// Replaces each CEL expression in backticks with `the condition`. Names and commands stay.
 pub fn hide_expressions(text: &str) -> String {
-    const CEL_TOKENS: [&str; 9] = ["==", "!=", "&&", "||", "<", ">", "(", " in [", "result."];
     let mut shown = String::new();
     let mut rest = text;
     while let Some((before, quoted)) = rest.split_once('`') {
         // The node truncates long messages, so the closing backtick may be missing.
         let (code, after) = quoted.split_once('`').unwrap_or((quoted, ""));
-        if CEL_TOKENS.iter().any(|token| code.contains(token)) {
+        if is_expression(code) {
             shown.push_str(before);
             shown.push_str("the condition");
         } else {
@@ -19,6 +18,31 @@ pub fn hide_expressions(text: &str) -> String {
         rest = after;
     }
     shown + rest
+}
+
+/// Returns whether a text is a condition of a playbook. Commands and queries have the same
+/// operators, but none of its variables, and have words that follow each other without one.
+fn is_expression(code: &str) -> bool {
+    const OPERATORS: [&str; 9] = ["==", "!=", "&&", "||", "<", ">", "(", " in [", "result."];
+    const VARIABLES: [&str; 11] = [
+        "checks", "facts", "incident", "item", "params", "result", "secret", "service", "steps",
+        "tags", "target",
+    ];
+
+    let outside_strings = String::from_iter(code.split(['\'', '"']).step_by(2));
+    let is_in_word = |c: char| c.is_alphanumeric() || "_./-$".contains(c);
+    let has_variable = outside_strings
+        .split(|c| !is_in_word(c))
+        .any(|word| VARIABLES.contains(&word.split('.').next().unwrap_or(word)));
+
+    let words = Vec::from_iter(outside_strings.split_whitespace());
+    let has_argument = words.windows(2).any(|pair| {
+        pair[0].ends_with(char::is_alphanumeric)
+            && pair[1].starts_with(is_in_word)
+            && !pair.iter().any(|word| ["in", "-", "/"].contains(word))
+            && !pair[1].starts_with('.')
+    });
+    has_variable && !has_argument && OPERATORS.iter().any(|token| code.contains(token))
 }
 
 /// Returns one `path = value` line for each value within a fact.
@@ -63,6 +87,24 @@ mod tests {
             ("run `hale thaw` or `x", "run `hale thaw` or `x"),
         ] {
             assert_eq!(hide_expressions(text), shown);
+        }
+
+        for condition in [
+            "size(facts.port.peers) - 1 >= params.limit / 2",
+            "service.unit in ['a b', 'c'] && !result.ok",
+        ] {
+            assert_eq!(hide_expressions(&format!("`{condition}`")), "the condition");
+        }
+        for command in [
+            "test -e /srv/queue && work",
+            "backup >/dev/null 2>&1",
+            "cd /srv/result.d && make || true",
+            "service nginx reload > /dev/null",
+            "php service.php && tar cf target.tar $(date +%F)",
+            "SELECT count(*) FROM steps WHERE n > 1",
+        ] {
+            let text = format!("the cron job `{command}` failed");
+            assert_eq!(hide_expressions(&text), text);
         }
     }
 }

@@ -48,23 +48,16 @@ pub(super) fn run(
         report.messages.push(Message::new(message, learning));
     }
     report.finish();
+    report.restore_names();
     Ok(report)
 }
 
-/// Converts text to a host name, replacing invalid characters with dashes. A number tells it apart
-/// from an earlier host that got the same name.
+/// Returns the name under which a host is replayed. A history may call it by any text, in any
+/// script, so one that no node could have gets a stand-in until [`Report::restore_names`].
 fn host_name(host: &str, earlier: &[Host]) -> Result<HostName, BacktestError> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:@/".contains(c);
-    let mut name: String = host
-        .chars()
-        .map(|c| if allowed(c) { c } else { '-' })
-        .take(255)
-        .collect();
-    if earlier.iter().any(|other| other.name.as_str() == name) {
-        name = format!("{name:.240}-{}", earlier.len() + 1);
-    }
-    name.parse()
-        .map_err(|_| BacktestError::NoSeries(host.to_owned()))
+    let stand_in = format!("unnamed-{}-host", earlier.len() + 1);
+    let name = host.parse::<HostName>().or_else(|_| stand_in.parse());
+    name.map_err(|_| BacktestError::NoSeries(host.to_owned()))
 }
 
 /// Adds a host with its alerts and incidents to the report, and returns its notices.

@@ -316,7 +316,7 @@ impl Page<'_> {
             sent.entry(&message.host).or_default()[usize::from(!is_page(message))] += 1;
         }
         let mut rows = Vec::from_iter(self.report.hosts.iter().map(|host| {
-            let sent = sent.get(host.name.as_str()).copied();
+            let sent = sent.get(host.host.as_str()).copied();
             (host, sent.unwrap_or_default())
         }));
         rows.sort_by_key(|(_, [pages, notices])| Reverse(pages + notices));

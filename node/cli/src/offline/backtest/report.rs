@@ -156,7 +156,7 @@ impl Message {
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Host {
     pub(crate) host: String,
-    /// The valid host name that its messages and incidents have.
+    /// The valid host name under which it is replayed.
     #[serde(skip)]
     pub(crate) name: HostName,
     pub(crate) series: usize,
@@ -205,6 +205,25 @@ pub(crate) struct Report {
 const WEEK_MS: f64 = 7.0 * 86_400_000.0;
 
 impl Report {
+    /// Replaces each host's stand-in with the name that it has in the history.
+    pub(super) fn restore_names(&mut self) {
+        for host in self.hosts.iter().filter(|h| h.name.as_str() != h.host) {
+            let alerts = self.alerts.iter_mut().map(|alert| &mut alert.host);
+            let moments = self.charts.moments.iter_mut().map(|m| &mut m.host);
+            let messages = self.messages.iter_mut();
+            let messages = messages.flat_map(|m| [&mut m.host, &mut m.title, &mut m.text]);
+            let incidents = self.incidents.iter_mut();
+            let incidents = incidents.flat_map(|i| [&mut i.host, &mut i.title, &mut i.why]);
+
+            let shown = host.host.replace(char::is_control, " ");
+            for text in alerts.chain(moments).chain(messages).chain(incidents) {
+                if text.contains(host.name.as_str()) {
+                    *text = text.replace(host.name.as_str(), &shown);
+                }
+            }
+        }
+    }
+
     pub(super) fn finish(&mut self) {
         self.alerts.sort_by_key(|a| a.at);
         self.incidents.sort_by_key(|i| i.opened_at);
@@ -245,5 +264,46 @@ impl Report {
         c.alerts_per_series_week = per_week(alerts as f64, c.series_weeks);
         c.interruptions_per_host_week = per_week((c.pages + c.notices) as f64, host_weeks);
         c.minutes_per_host_week = per_week(minutes, host_weeks);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_name_a_host_as_its_history_does() {
+        let at = Timestamp::default();
+        let mut report = Report::default();
+        for (host, number) in [("склад", 1), ("касса 2", 11)] {
+            let name = format!("unnamed-{number}-host");
+            report.hosts.push(Host {
+                host: host.into(),
+                name: name.parse().unwrap(),
+                series: 1,
+                samples: 1,
+                from: at,
+                counted_from: at,
+                until: at,
+            });
+            report.messages.push(Message {
+                at,
+                incident: None,
+                kind: String::new(),
+                urgency: Urgency::Page,
+                interrupts: true,
+                receivers: vec![],
+                title: format!("the disk of {name} is full"),
+                text: String::new(),
+                learning: false,
+                host: name,
+            });
+        }
+
+        report.restore_names();
+        for (message, host) in report.messages.iter().zip(&report.hosts) {
+            assert_eq!(message.host, host.host);
+            assert_eq!(message.title, format!("the disk of {} is full", host.host));
+        }
     }
 }
