@@ -106,19 +106,38 @@ pub(crate) fn has_expired(presented: &[CertificateDer<'_>]) -> bool {
         return false;
     };
     let needs_expired = |leaf: X509| {
-        let verifier = Verifier {
-            verify: Verify::Issuer,
-            roots: SYSTEM_ROOTS.clone(),
-            algorithms: default_provider().signature_verification_algorithms,
-        };
         use CertificateError::{Expired, ExpiredContext};
-        let result = verifier.check_issuer(&leaf, chain, now);
+        let result = system_verifier().check_issuer(&leaf, chain, now);
         matches!(
             result,
             Err(Error::InvalidCertificate(Expired | ExpiredContext { .. }))
         )
     };
     is_over(leaf) || chain.iter().any(is_over) && X509::parse(leaf).is_some_and(needs_expired)
+}
+
+/// Returns whether a server's certificates lead to one of the system's authorities.
+pub(crate) fn is_trusted(presented: &[CertificateDer<'_>]) -> bool {
+    let verify = || {
+        let (leaf, chain) = presented.split_first()?;
+        let result = system_verifier().check_issuer(&X509::parse(leaf)?, chain, UnixTime::now());
+        result.ok()
+    };
+    verify().is_some()
+}
+
+/// Returns whether a certificate is a root.
+pub(crate) fn is_self_signed(certificate: &X509) -> bool {
+    let algorithms = default_provider().signature_verification_algorithms;
+    certificate.is_signed_by(certificate, algorithms.all)
+}
+
+fn system_verifier() -> Verifier {
+    Verifier {
+        verify: Verify::Issuer,
+        roots: SYSTEM_ROOTS.clone(),
+        algorithms: default_provider().signature_verification_algorithms,
+    }
 }
 
 fn open_pem(file: &Path) -> Result<std::fs::File, pem::Error> {

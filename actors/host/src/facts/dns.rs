@@ -1,6 +1,6 @@
 //! `facts.dns`: what a DNS server on this host answers.
 
-mod query;
+pub(crate) mod query;
 
 pub use query::Status;
 

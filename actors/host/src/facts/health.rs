@@ -3,7 +3,7 @@
 use super::log::timestamp;
 use super::text::excerpt;
 use super::{Facts, Read, Target};
-use crate::health::{Attempt, Failure, FailureKind, Probe, Request, Server, is_unfit};
+use crate::health::{Attempt, Failure, FailureKind, Probe, Request, Server, answers, is_unfit};
 use crate::manager::Managed;
 use crate::{ReadError, served};
 use futures_util::future::join_all;
@@ -58,6 +58,13 @@ pub struct Health {
     pub(super) was_cut_short: bool,
 }
 
+impl Health {
+    /// Describes how the check failed, if it did.
+    pub(crate) fn error_message(&self) -> Option<&str> {
+        self.error.as_ref().map(|error| error.message.as_str())
+    }
+}
+
 /// An entry of the setting `health_checks`, which the node fills from `[[telemetry.health]]`.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
@@ -68,6 +75,8 @@ pub(super) struct Check {
     passive: bool,
     learn: bool,
     program: bool,
+    #[serde(skip)]
+    service: String,
     #[serde(skip)]
     owner: Option<Managed>,
     unix: Option<PathBuf>,
@@ -101,6 +110,7 @@ impl Check {
         for check in &mut checks {
             check.position = urls.iter().filter(|url| **url == check.http).count();
             urls.push(check.http.clone());
+            check.service = target.text("name").unwrap_or_default().into();
             check.owner = Managed::of(target);
             check.unit = target.text("unit").map(str::to_owned);
         }
@@ -110,6 +120,7 @@ impl Check {
     pub(super) fn probe(&self) -> Option<Probe> {
         if self.passive {
             return Some(Probe::Passive(Server {
+                service: self.service.clone(),
                 address: self.tcp.as_ref()?.parse().ok()?,
                 owner: self.owner.clone(),
                 learns: self.learn,
@@ -214,10 +225,23 @@ pub(crate) fn probes(target: &Target) -> Vec<Probe> {
     Check::all(target).iter().filter_map(Check::probe).collect()
 }
 
-/// Returns the failure that the service's clients see, or its end.
-fn of_clients(target: &Target) -> Option<Health> {
+/// Returns the failure that the service's clients see, or its end. If `probes`, its addresses are
+/// probed now.
+async fn of_clients(target: &Target, probes: bool) -> Option<Health> {
     let name = target.text("name")?;
-    let error = served::failure(name);
+    let began_at = timestamp(SystemTime::now());
+    let probed = match probes {
+        true => Box::pin(answers::check(name)).await,
+        false => None,
+    };
+
+    let error = served::failure_beside(name, probed);
+    let body = error
+        .as_ref()
+        .filter(|error| error.kind == FailureKind::HttpStatus);
+    let body = body
+        .and_then(|error| error.response.as_deref())
+        .map(excerpt);
     (error.is_some() || served::has_recovered(name)).then(|| Health {
         check: CLIENTS,
         address: String::new(),
@@ -226,9 +250,9 @@ fn of_clients(target: &Target) -> Option<Health> {
         failure: error.as_ref().map(|e| e.kind),
         is_reachable: true,
         status: error.as_ref().and_then(|e| e.status),
-        body: None,
+        body: body.filter(|body| !body.is_empty()),
         latency_ms: 0,
-        began_at: timestamp(SystemTime::now()),
+        began_at,
         error,
         was_cut_short: false,
     })
@@ -266,9 +290,11 @@ pub(super) async fn read(facts: &Facts) -> Read<Health> {
     let checks = Check::all(facts.target());
     let results = join_all(checks.iter().map(|check| check.run(facts))).await;
     let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let all_pass = results.iter().all(|health| health.is_up);
+    let clients = of_clients(facts.target(), all_pass).await;
     Ok(results
         .into_iter()
-        .chain(of_clients(facts.target()))
+        .chain(clients)
         .min_by_key(|health| (health.is_up, health.problem.is_none())))
 }
 

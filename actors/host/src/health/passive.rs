@@ -1,7 +1,7 @@
 //! Checks a local TCP server from the kernel's tables, without connecting. An unknown server may
 //! log an error for a client that sends nothing, or start work for it.
 
-use super::{Attempt, Failure, FailureKind, learned, ownership};
+use super::{Attempt, Failure, FailureKind, answers, ownership};
 use crate::ReadError;
 use crate::manager::Managed;
 use crate::proc::net::{self, TcpState};
@@ -18,6 +18,8 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 /// A local TCP server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
+    /// The name of its service.
+    pub service: String,
     /// Where it listens.
     pub address: SocketAddr,
     /// The service that must hold the socket.
@@ -29,9 +31,7 @@ pub struct Server {
 pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failure> {
     let mut address = server.address;
     let listener = sock_diag::listener(address);
-    if let Some(found) = listener.as_ref().filter(|_| server.learns) {
-        learned::note_socket(address, found.inode);
-    }
+    let inode = listener.as_ref().map(|found| found.inode);
 
     // The usual case needs no other thread.
     let is_idle = listener.is_some_and(|found| {
@@ -44,7 +44,7 @@ pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failu
         drained(address).await?;
     }
     if server.learns && address == server.address {
-        learned::request(address, attempt).await?;
+        Box::pin(answers::check_site(server, inode, attempt)).await?;
     }
     Ok(())
 }
@@ -88,7 +88,10 @@ fn unaccepted(address: SocketAddr) -> Result<BTreeSet<SocketAddr>, ReadError> {
     let mut all = net::tcp()?;
     all.retain(|socket| {
         let is_open = matches!(socket.state, TcpState::Established | TcpState::CloseWait);
-        is_open && socket.inode == 0 && socket.local_address.port() == address.port()
+        is_open
+            && socket.inode == 0
+            && socket.local_address.port() == address.port()
+            && !crate::tcp::is_own(socket.remote_address, socket.local_address)
     });
     Ok(all.iter().map(|socket| socket.remote_address).collect())
 }
@@ -109,6 +112,7 @@ mod tests {
                 reads_body: false,
             };
             let result = Probe::Passive(Server {
+                service: String::new(),
                 address,
                 owner: None,
                 learns: false,

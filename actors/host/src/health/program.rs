@@ -1,4 +1,4 @@
-//! Checks a program under Supervisor or pm2. Its manager is asked only once its process has ended.
+//! Checks a service by what its manager reports. The manager is asked only once its process has ended.
 
 use super::{Failure, FailureKind};
 use crate::manager::{Managed, State};
@@ -17,6 +17,7 @@ struct Known {
     /// The ID and start time of its main process.
     process: Option<(i32, u64)>,
     crashed_at: Option<Timestamp>,
+    requested_at: Option<Timestamp>,
     crashes: Crashes,
 }
 
@@ -50,8 +51,10 @@ pub(crate) async fn state(program: &Managed) -> Result<State, ReadError> {
             status.state,
             oldest.filter(|_| status.state == State::Running),
         );
-        if matches!(state, State::Stopped | State::Looping) {
-            // The next start is on request.
+        let was_requested = status.requested_at > known.requested_at;
+        known.requested_at = known.requested_at.max(status.requested_at);
+        if was_requested || matches!(state, State::Stopped | State::Looping) {
+            // This start or the next one is on request, whatever status the last run ended with.
             known.crashes = Crashes::default();
         } else if status.crashed_at > known.crashed_at {
             known.crashes.record(now);

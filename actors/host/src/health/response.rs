@@ -10,6 +10,9 @@ use tokio::time::timeout;
 /// The limit for all interim responses together, and for one line.
 const MAX_HEAD_BYTES: u64 = 1 << 20;
 const MAX_PART_BYTES: u64 = 8192;
+/// Limits for the headers that are kept.
+const MAX_KEPT_BYTES: usize = 4096;
+const MAX_COOKIES: usize = 8;
 /// After this time, a server that gave no length may be waiting for the client to close its side.
 const HALF_CLOSE_DELAY: Duration = Duration::from_millis(500);
 
@@ -47,6 +50,15 @@ enum Next {
     Chunk(u64),
     UntilClose,
     End,
+}
+
+/// The headers that a probe needs.
+#[derive(Debug, Default)]
+pub(super) struct Head {
+    pub(super) length: Option<u64>,
+    pub(super) location: Option<String>,
+    /// Each as `NAME=VALUE`.
+    pub(super) cookies: Vec<String>,
 }
 
 pub(super) struct Response {
@@ -93,7 +105,7 @@ impl Response {
         loop {
             self.next = match self.next {
                 Next::End | Next::Bytes(0) => return Ok(None),
-                Next::Headers => self.headers().await?,
+                Next::Headers => self.head().await.map(|_| self.next)?,
                 Next::ChunkSize => self.chunk_size().await?,
                 Next::Chunk(0) => self.line().await.map(|_| Next::ChunkSize)?,
                 Next::Bytes(rest) => return self.content(rest, Next::Bytes).await,
@@ -108,7 +120,7 @@ impl Response {
         let mut is_half_closed = false;
         loop {
             if self.next == Next::Headers {
-                self.next = self.headers().await?;
+                self.head().await?;
             }
             let part = if self.next == Next::UntilClose && !is_half_closed {
                 let Ok(part) = timeout(HALF_CLOSE_DELAY, self.part()).await else {
@@ -127,23 +139,35 @@ impl Response {
         Ok(())
     }
 
-    async fn headers(&mut self) -> io::Result<Next> {
-        let (mut length, mut is_chunked) = (None, false);
+    /// Reads the headers. They follow the status line.
+    pub(super) async fn head(&mut self) -> io::Result<Head> {
+        let mut head = Head::default();
+        let mut is_chunked = false;
         loop {
-            let line = self.line().await?.to_ascii_lowercase();
-            match line.split_once(':') {
-                Some(("content-length", value)) => length = value.trim().parse().ok(),
-                Some(("transfer-encoding", value)) => is_chunked = value.contains("chunked"),
+            let line = self.line().await?;
+            let (name, value) = line.split_once(':').unwrap_or_default();
+            let value = value.trim();
+            let is_kept = value.len() <= MAX_KEPT_BYTES && !value.contains(char::is_control);
+            match name.to_ascii_lowercase().as_str() {
+                "content-length" => head.length = value.parse().ok(),
+                "transfer-encoding" => is_chunked = value.to_ascii_lowercase().contains("chunked"),
+                "location" if is_kept => head.location = Some(value.into()),
+                "set-cookie" if is_kept && head.cookies.len() < MAX_COOKIES => {
+                    head.cookies
+                        .extend(value.split(';').next().map(str::to_owned));
+                }
                 _ if line.is_empty() => break,
                 _ => {}
             }
         }
-        Ok(match length {
+
+        self.next = match head.length {
             _ if !self.has_body => Next::End,
             _ if is_chunked => Next::ChunkSize,
             Some(length) => Next::Bytes(length),
             None => Next::UntilClose,
-        })
+        };
+        Ok(head)
     }
 
     async fn chunk_size(&mut self) -> io::Result<Next> {

@@ -14,11 +14,16 @@ pub(crate) async fn connect(
     stream: TcpStream,
     name: &str,
 ) -> io::Result<Box<TlsStream<TcpStream>>> {
+    super::connect(config()?, stream, name).await
+}
+
+/// Returns the settings of a client that has no certificate, and accepts any.
+pub(crate) fn config() -> io::Result<ClientConfig> {
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
     let config = config.with_safe_default_protocol_versions();
     let config = config.map_err(io::Error::other)?.dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(AnyCertificate));
-    super::connect(config.with_no_client_auth(), stream, name).await
+    Ok(config.with_no_client_auth())
 }
 
 /// Makes a client accept every certificate.

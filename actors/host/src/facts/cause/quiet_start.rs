@@ -2,6 +2,7 @@
 
 use super::evidence::Evidence;
 use crate::facts::{Facts, blocking, log};
+use crate::health::answers;
 use crate::proc::requests::MIN_EPHEMERAL_PORT;
 use crate::proc::{self, Process, net};
 use crate::startup::quiet;
@@ -25,7 +26,9 @@ pub(super) async fn read(facts: &Facts, evidence: &Evidence) -> Option<Duration>
     let age = processes.iter().map(Process::elapsed).max()?;
     let started_at = log::timestamp(SystemTime::now()).minus(age);
     let name = facts.target().text("name")?;
-    if age >= allowance || !quiet::awaits_first_pass(name, snapshot, started_at) {
+    let has_not_worked =
+        quiet::awaits_first_pass(name, snapshot, started_at) || answers::awaits_first_answer(name);
+    if age >= allowance || !has_not_worked {
         return None;
     }
 

@@ -32,13 +32,15 @@ pub enum Status {
 
 /// A name, its type and its class.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Question<'a>(&'a str, RecordType, DNSClass);
+pub(crate) struct Question<'a>(&'a str, RecordType, DNSClass);
 
 impl<'a> Question<'a> {
     /// Servers answer or refuse this question by themselves.
-    pub(super) const VERSION: Self = Self("version.bind", RecordType::TXT, DNSClass::CH);
+    pub(crate) const VERSION: Self = Self("version.bind", RecordType::TXT, DNSClass::CH);
+    /// The name servers of the root zone.
+    pub(crate) const ROOT: Self = Self(".", RecordType::NS, DNSClass::IN);
 
-    pub(super) fn ipv4(name: &'a str) -> Self {
+    pub(crate) fn ipv4(name: &'a str) -> Self {
         Self(name, RecordType::A, DNSClass::IN)
     }
 
@@ -49,7 +51,11 @@ impl<'a> Question<'a> {
     fn encode(self) -> Result<Vec<u8>, ProtoError> {
         let Self(name, kind, class) = self;
         let labels = name.trim_end_matches('.').split('.').map(str::as_bytes);
-        let mut query = Query::query(Name::from_labels(labels)?, kind);
+        let name = match name {
+            "." => Name::root(),
+            _ => Name::from_labels(labels)?,
+        };
+        let mut query = Query::query(name, kind);
         query.set_query_class(class);
         let mut message = Message::new(ID, MessageType::Query, OpCode::Query);
         message.metadata.recursion_desired = true;
@@ -58,7 +64,7 @@ impl<'a> Question<'a> {
 }
 
 /// Returns the outcome and the sorted addresses.
-pub(super) async fn send(
+pub(crate) async fn send(
     server: SocketAddr,
     question: Question<'_>,
 ) -> Result<(Status, Vec<IpAddr>), ReadError> {

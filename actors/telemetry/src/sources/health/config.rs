@@ -32,7 +32,7 @@ pub struct HealthConfig {
     /// Whether `tcp` is observed in the kernel's tables instead of connected to.
     #[serde(default)]
     pub passive: bool,
-    /// Whether a passive check also sends `GET /`, if that works at first.
+    /// Whether a passive check also sends the probe of a web site, once that has worked.
     #[serde(default)]
     pub learn: bool,
     /// What runs the service. A check without a target asks it. It is not a configuration key.
@@ -224,6 +224,7 @@ impl HealthConfig {
                     )
                 };
                 Ok(Probe::Passive(Server {
+                    service: self.service.to_string(),
                     address: address.parse().map_err(invalid)?,
                     owner: self.owner.clone(),
                     learns: self.learn,

@@ -1,0 +1,202 @@
+//! One probe: a question in an address's own protocol, and the answer.
+
+mod dialog;
+mod dns;
+mod ftp;
+mod http;
+mod identify;
+mod imap;
+mod pop3;
+mod smtp;
+mod ssh;
+mod tls;
+
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
+
+pub(super) use dns::{OWN_VERSION, ROOT_ZONE, UNCACHED_NAME};
+pub(super) use identify::identify;
+
+use super::answer::Answer;
+use crate::health::response::Stream;
+use crate::health::{Failure, FailureKind};
+use crate::{linger, path, tcp};
+use dialog::Dialog;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Where a service accepts clients.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Address {
+    Tcp(SocketAddr),
+    Udp(SocketAddr),
+    Unix(PathBuf),
+}
+
+impl Address {
+    pub(super) fn port(&self) -> Option<u16> {
+        match self {
+            Self::Tcp(address) | Self::Udp(address) => Some(address.port()),
+            Self::Unix(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(address) | Self::Udp(address) => write!(f, "{address}"),
+            Self::Unix(path) => write!(f, "{}", path.display()),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Protocol {
+    Http,
+    Smtp,
+    Imap,
+    Pop3,
+    Ftp,
+    Ssh,
+    Dns,
+    /// Any other protocol within TLS, of which only the handshake is performed.
+    Tls,
+}
+
+impl Protocol {
+    /// Returns what a client sends to leave in order.
+    fn farewell(self) -> &'static [u8] {
+        match self {
+            Self::Smtp | Self::Pop3 | Self::Ftp => b"QUIT\r\n",
+            Self::Imap => imap::FAREWELL,
+            Self::Ssh => ssh::FAREWELL,
+            Self::Http | Self::Dns | Self::Tls => b"",
+        }
+    }
+}
+
+/// What an address is asked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Question {
+    pub(super) protocol: Protocol,
+    /// Whether the connection begins with a TLS handshake.
+    pub(super) is_tls: bool,
+    /// The name of the server, or for DNS the name that is looked up.
+    pub(super) name: String,
+}
+
+/// The name for a server that has no other.
+pub(super) const LOCALHOST: &str = "localhost";
+
+impl Question {
+    pub(super) fn new(protocol: Protocol, is_tls: bool) -> Self {
+        Self {
+            protocol,
+            is_tls,
+            name: LOCALHOST.into(),
+        }
+    }
+}
+
+/// The protocol's usual name.
+impl fmt::Display for Question {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = format!("{:?}", self.protocol).to_uppercase();
+        let has_suffix = self.is_tls && self.protocol != Protocol::Tls;
+        write!(f, "{name}{}", if has_suffix { "S" } else { "" })
+    }
+}
+
+/// What a probe needs to know about the service and the host.
+#[derive(Debug, Default)]
+pub(super) struct Context {
+    /// The names of the host's web sites.
+    pub(super) names: Vec<String>,
+    /// The service's addresses to which a redirect may be followed.
+    pub(super) web: Vec<SocketAddr>,
+    /// The accounts of its processes.
+    pub(super) accounts: Vec<u32>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Exchange {
+    pub(super) address: Address,
+    pub(super) question: Question,
+    /// The answer that it gave while it worked.
+    pub(super) usual: Option<Answer>,
+    pub(super) context: Arc<Context>,
+}
+
+impl Exchange {
+    /// Asks the question. After the timeout the exchange continues, so that it ends in order.
+    pub(super) async fn run(&self, timeout: Duration) -> Result<Answer, Failure> {
+        let own = self.clone();
+        let exchange = linger::complete(Box::pin(async move { own.converse().await }));
+        let result = tokio::time::timeout(timeout, exchange).await;
+        result.unwrap_or_else(|_| Err(Failure::timeout(timeout)))
+    }
+
+    async fn converse(&self) -> Result<Answer, Failure> {
+        match (self.question.protocol, &self.address) {
+            (Protocol::Http, _) => Box::pin(http::run(self)).await,
+            (Protocol::Dns, Address::Udp(server)) => dns::run(*server, &self.question.name).await,
+            _ => Box::pin(self.over(self.open().await?)).await,
+        }
+    }
+
+    /// Holds the dialog of a protocol in which the server speaks first.
+    async fn over(&self, mut dialog: Dialog) -> Result<Answer, Failure> {
+        let result = match self.question.protocol {
+            Protocol::Smtp => smtp::run(&mut dialog, self).await,
+            Protocol::Imap => imap::run(&mut dialog, self).await,
+            Protocol::Pop3 => pop3::run(&mut dialog, self).await,
+            Protocol::Ftp => ftp::run(&mut dialog, self).await,
+            Protocol::Ssh => ssh::run(&mut dialog).await,
+            Protocol::Http | Protocol::Dns | Protocol::Tls => Ok(()),
+        };
+
+        let answer = std::mem::take(&mut dialog.answer);
+        dialog.close(self.question.protocol.farewell());
+        match result {
+            Err(_) if answer.is_locked => Ok(answer),
+            other => other.map(|()| answer),
+        }
+    }
+
+    /// Connects, and performs the handshake if the connection begins with one.
+    async fn open(&self) -> Result<Dialog, Failure> {
+        let mut dialog = Dialog::new(self.connect().await?);
+        if self.question.is_tls {
+            Box::pin(dialog.secure(self)).await?;
+        }
+        Ok(dialog)
+    }
+
+    async fn connect(&self) -> Result<Box<dyn Stream>, Failure> {
+        let socket = match &self.address {
+            Address::Tcp(address) | Address::Udp(address) => {
+                return Ok(Box::new(tcp::connect(*address).await?));
+            }
+            Address::Unix(socket) => path::connect(socket).await?,
+        };
+
+        // The path may lead to another program by now. systemd listens on behalf of a service.
+        let peer = socket.peer_cred()?;
+        match peer.pid() == Some(1) || self.context.accounts.contains(&peer.uid()) {
+            true => Ok(Box::new(socket)),
+            false => Err(wrong("another account's program listens there")),
+        }
+    }
+}
+
+/// Returns the failure for an answer that a restart is not known to correct.
+pub(super) fn wrong(message: impl Into<String>) -> Failure {
+    Failure::new(FailureKind::WrongAnswer, message)
+}

@@ -1,0 +1,86 @@
+//! The TLS handshake. It accepts any certificate, because rejecting one is an error in the server's
+//! log, and describes the chain afterwards.
+
+use super::Exchange;
+use crate::health::answers::answer::Chain;
+use crate::health::response::Stream;
+use crate::health::{Failure, FailureKind};
+use crate::tls::x509::X509;
+use crate::tls::{self, unverified};
+use hale_model::Digest;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{AlertDescription, Error};
+use std::io;
+use std::sync::Arc;
+use tokio_rustls::TlsConnector;
+
+pub(super) async fn handshake(
+    stream: Box<dyn Stream>,
+    exchange: &Exchange,
+) -> Result<(Box<dyn Stream>, Chain), Failure> {
+    let name = exchange.question.name.as_str();
+    let server = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+    let connector = TlsConnector::from(Arc::new(unverified::config()?));
+
+    let stream = Box::pin(connector.connect(server, stream)).await;
+    let stream = stream.map_err(|error| match cause(&error) {
+        Some(cause) => failure(&cause.to_string()),
+        // A container's port also does this until its server listens.
+        None => Failure {
+            kind: FailureKind::Reset,
+            ..failure("it closes the connection")
+        },
+    })?;
+
+    let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let usual = exchange
+        .usual
+        .as_ref()
+        .and_then(|usual| usual.chain.as_ref());
+    let chain = describe(presented, name, usual);
+    Ok((Box::new(stream), chain))
+}
+
+pub(super) fn failure(why: &str) -> Failure {
+    let message = format!("the TLS handshake fails before it presents a certificate: {why}");
+    Failure::new(FailureKind::Handshake, message)
+}
+
+/// Returns whether a server has ended a connection because the client has no certificate.
+pub(super) fn demands_certificate(error: &io::Error) -> bool {
+    use AlertDescription::{BadCertificate, CertificateRequired};
+    matches!(
+        cause(error),
+        Some(Error::AlertReceived(BadCertificate | CertificateRequired))
+    )
+}
+
+fn cause(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+fn describe(presented: &[CertificateDer<'_>], name: &str, usual: Option<&Chain>) -> Chain {
+    let digest = |bytes: &[u8]| Digest::of(bytes).short().to_string();
+    let all = Vec::from_iter(presented.iter().flat_map(|der| der.iter().copied()));
+    let id = digest(&all);
+    let is_expired = tls::has_expired(presented);
+
+    // Verifying a chain costs far more than the handshake.
+    if let Some(same) = usual.filter(|usual| usual.id == id) {
+        return Chain {
+            is_expired,
+            ..same.clone()
+        };
+    }
+
+    let mut parsed = presented.iter().filter_map(|der| X509::parse(der));
+    let leaf = parsed.next();
+    Chain {
+        id,
+        is_expired,
+        is_trusted: tls::is_trusted(presented),
+        issuer: digest(leaf.as_ref().map_or(&[][..], |leaf| leaf.issuer.as_slice())),
+        has_intermediate: parsed.any(|other| !tls::is_self_signed(&other)),
+        covers_name: leaf.is_some_and(|leaf| leaf.covers(name)),
+    }
+}
