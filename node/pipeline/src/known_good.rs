@@ -7,6 +7,7 @@ use hale_config::SharedConfig;
 use hale_executor::journal::Finished;
 use hale_host::facts::{Facts, Target};
 use hale_host::known_good::{Recorder, Store};
+use hale_host::served::CHECK_SUFFIX;
 use hale_host::{Clients, ReadError};
 use hale_model::change::{Change, ServiceChanges, Skipped};
 use hale_model::port::port;
@@ -20,6 +21,8 @@ use tokio::task::{AbortHandle, JoinSet};
 
 /// The store's directory within the data directory.
 const DIRECTORY: &str = "known-good";
+/// The file with the usual answers to probes, within the data directory.
+const ANSWERS_FILE: &str = "answers.json";
 /// The interval of a recorder that waits for its service to settle.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit for comparing one service on request. Another node waits only 3 s for the list.
@@ -39,6 +42,7 @@ impl KnownGood {
     pub(super) fn open(deps: &Dependencies) -> Self {
         let store = Store::open(deps.data_dir.join(DIRECTORY));
         hale_host::health::restore_passed(store.passed_checks());
+        hale_host::health::answers::open(deps.data_dir.join(ANSWERS_FILE));
         Self {
             store,
             peers: Arc::default(),
@@ -101,11 +105,24 @@ impl KnownGood {
             Err(_) => Some("timed out".to_owned()),
         };
         let mut listed = self.store.changes(&service, since);
+        self.store.mark_unused(&mut listed);
         listed.skipped.extend(failure.map(|why| Skipped {
             path: "all files".into(),
             reason: format!("the comparison failed: {}", redact::text(&why)),
         }));
         listed
+    }
+
+    /// Takes back the snapshots that no client has used, for each service that now fails its clients.
+    pub(super) fn retract_unused(&self, events: &[Event]) {
+        let failures = events.iter().filter(|event| {
+            event.kind == EventKind::HealthCheckFailed && event.origin.ends_with(CHECK_SUFFIX)
+        });
+        for service in failures.filter_map(|event| event.service.as_ref()) {
+            if self.store.retract_unused(service, now()) {
+                tracing::info!(%service, "its clients fail with a change that none had used");
+            }
+        }
     }
 
     /// Masks the output of a run's steps, which the run itself needed as it was.

@@ -116,6 +116,7 @@ impl Recorder {
         if verdict.is_failing {
             self.probation = None;
         } else {
+            self.store.confirm_use(&self.service, now());
             let phase = |v: Verdict| (v.is_failing, v.recovered_at, v.passed_at.is_some());
             if phase(previous) != phase(verdict) || self.has_restarted() || self.sweep().await {
                 (self.event_at, self.read_at) = (Instant::now(), Instant::now());

@@ -7,6 +7,7 @@ pub(super) mod edits;
 mod history;
 pub(super) mod objects;
 mod rejections;
+mod unused;
 
 pub use rejections::Rejections;
 
@@ -94,7 +95,7 @@ impl Entry {
         self.snapshots.retain(|(_, old)| !snapshot.repeats(old));
         let numbered = (serial.saturating_add(1), Arc::new(snapshot));
         self.snapshots.insert(0, numbered);
-        self.snapshots.truncate(MAX_SNAPSHOTS);
+        self.drop_oldest();
         self.is_unsaved = true;
     }
 }

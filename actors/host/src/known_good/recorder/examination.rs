@@ -195,8 +195,10 @@ impl Recorder {
         let trial = Trial {
             began_at: began_at.max(workers.unwrap_or_default()),
             has_changes: covered(loads) > 0,
+            // A socket starts a service again after a crash, and systemd does not count that.
             follows_crash: loads.start.is_some()
-                && !matches!(running.property("NRestarts"), "" | "0"),
+                && (!matches!(running.property("NRestarts"), "" | "0")
+                    || running.property("TriggeredBy").contains(".socket")),
         };
         let is_deaf =
             self.verdict.passed_at.is_none() && !old.listens.is_empty() && running.server.is_none();
@@ -270,6 +272,8 @@ impl Recorder {
                 .iter()
                 .any(|change| next.is_live(change.subject.as_ref()));
         self.store.keep_edits(&self.service, capture.edits);
+        self.store
+            .await_clients(&self.service, &good, next.loaded_at, now());
         self.store
             .adopt(&self.service, next, capture.scan.contents, good);
         if let Some(latest) = self.store.latest(&self.service)? {

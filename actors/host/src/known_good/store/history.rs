@@ -21,6 +21,8 @@ pub(super) struct History {
     /// The changes that restores have undone, newest first.
     pub(super) undone: Vec<(Change, Revert)>,
     pub(super) edits: super::edits::Edits,
+    /// The good changes that no client has used.
+    pub(super) unused: Option<super::unused::Unused>,
 }
 
 fn is_same(a: &Change, b: &Change) -> bool {
@@ -68,6 +70,11 @@ impl History {
             change.state = State::Good;
             self.close(change);
         }
+    }
+
+    /// Forgets that some changes became good. The next comparison finds them again.
+    pub(super) fn retract(&mut self, is_selected: impl Fn(&Change) -> bool) {
+        self.closed.retain(|change| !is_selected(change));
     }
 
     /// Notes a restore, or forgets the one that a reversal has undone.
