@@ -100,6 +100,7 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
             .map(redacted)
             .collect()
     });
+    let is_missing_since_boot = hale_host::boot::absence(facts.target()).is_some();
     let explanation = match cause {
         Some(cause) if cause.kind == Kind::Finished => {
             // A job does not run while its timer is stopped.
@@ -108,6 +109,8 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
                 .filter(|t| !t.is_active && !t.is_failed)
                 .map(|_| hale_model::diagnosis::Explanation::Deliberate)
         }
+        // The wait for the boot is over, and no one is at work on the service.
+        Some(cause) if cause.kind == Kind::Stopped && is_missing_since_boot => None,
         Some(cause) => {
             let changes = changes.as_deref().unwrap_or_default();
             explanation::of(cause.kind, unit, changes, incident, wall())
@@ -119,6 +122,10 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
         .flatten()
         .any(|change| change.evidence.is_some());
     let kind = cause.map(|cause| cause.kind);
+    let status = match kind {
+        Some(Kind::Starting) => known(facts.health()).await.flatten().and_then(|h| h.status),
+        _ => None,
+    };
     let is_paused = kind == Some(Kind::Hung) && service.is_some_and(|service| service.is_suspended);
     Diagnosis {
         explanation,
@@ -139,7 +146,7 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
             true => Prospect::Due,
             false => cause.map(|cause| cause.prospect).unwrap_or_default(),
         },
-        cause: cause.and_then(describe),
+        cause: cause.and_then(|cause| describe(cause, status)),
         changes,
         holders,
         ..Diagnosis::default()
@@ -188,17 +195,30 @@ fn blame(cause: &Cause, is_own: bool) -> Blame {
     }
 }
 
-fn describe(cause: &Cause) -> Option<String> {
-    let evidence = cause.evidence.as_deref().map(str::trim);
-    let evidence = evidence.filter(|line| !cause.summary.contains(*line));
-    let text = match (cause.kind, evidence) {
-        (Kind::None, _) => return None,
-        (Kind::Unknown, None) if !cause.is_confirmed => return None,
-        (kind, Some(line)) if !cause.is_confirmed && kind.origin() != Origin::Unknown => {
-            format!("its output suggests that {} ({line})", cause.summary)
+/// Puts a cause into words. `status` is the HTTP status with which the service's check fails.
+fn describe(cause: &Cause, status: Option<u16>) -> Option<String> {
+    let quoted = cause.evidence.iter().chain(&cause.further_line);
+    let quoted = quoted.map(|line| line.trim());
+    let lines = Vec::from_iter(quoted.filter(|line| !cause.summary.contains(line)));
+    let quotes = String::from_iter(lines.iter().map(|line| format!(" ({line})")));
+    let is_inferred = !cause.is_confirmed && !lines.is_empty();
+
+    let text = match cause.kind {
+        Kind::None => return None,
+        Kind::Unknown if lines.is_empty() && !cause.is_confirmed => return None,
+        // What was measured or logged stands for itself, and often explains the failure.
+        Kind::Unknown => match cause.summary.split_once(": ") {
+            Some((_, detail)) => format!("{detail}{quotes}"),
+            None if lines.is_empty() => return None,
+            None => format!("the service reports an error{quotes}"),
+        },
+        Kind::Starting if status == Some(503) => {
+            "the service answers with HTTP status 503, as during a start or maintenance".to_owned()
         }
-        (_, Some(line)) => format!("{} ({line})", cause.summary),
-        (_, None) => cause.summary.clone(),
+        kind if is_inferred && kind.origin() != Origin::Unknown => {
+            format!("its output suggests that {}{quotes}", cause.summary)
+        }
+        _ => format!("{}{quotes}", cause.summary),
     };
     Some(redact::output(&text).into_owned())
 }
@@ -228,9 +248,25 @@ mod tests {
             ..Cause::default()
         };
         assert_eq!(
-            describe(&cause).unwrap(),
+            describe(&cause, None).unwrap(),
             "its output suggests that a password was rejected (login with password=*** failed)"
         );
-        assert_eq!(describe(&Cause::default()), None);
+        assert_eq!(describe(&Cause::default(), None), None);
+    }
+
+    #[test]
+    fn a_cause_is_not_called_unknown_beside_the_line_that_explains_it() {
+        let described = |detail: &str| {
+            let cause = Cause {
+                summary: format!("{}{detail}", Kind::Unknown.description()),
+                further_line: Some("KeyError: 'shelf'".into()),
+                ..Cause::default()
+            };
+            describe(&cause, None).unwrap()
+        };
+        let plain = "the service reports an error (KeyError: 'shelf')";
+        assert_eq!(described(""), plain);
+        let detailed = "the job failed (KeyError: 'shelf')";
+        assert_eq!(described(": the job failed"), detailed);
     }
 }

@@ -285,8 +285,13 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
         .began_at
         .is_some_and(|at| change.at.since(at) > DEPLOY_PERIOD);
     let error = suspect.errors(fault).next().unwrap_or(&fault.summary);
+    // The change is the cause, so only what was measured remains of an unknown one.
+    let detail = match error.strip_prefix(Cause::Unknown.description()) {
+        Some(detail) => detail.to_owned(),
+        None => format!(": {error}"),
+    };
     let tie = Tie::new(format!(
-        "it has failed ever since it loaded this change: {error}"
+        "it has failed ever since it loaded this change{detail}"
     ));
     Some(
         tie.doubted_if(is_late, "it first failed before it loaded the change")
