@@ -13,11 +13,15 @@
 //! | harm that another failure explains | none of its own, unless it outlasts that failure |
 //! | a fix, a warning, or a request without new harm | a notice |
 //! | the end of an incident | a closing message, if it was announced |
+//! | a fix or an end, while the service is not seen to work | none that claims a recovery |
+//! | a cause that is found after the page | a revision of that page |
 //! | mere deviations, and requests about them | one notice for the host's whole episode |
 
 mod dependents;
 mod episode;
 mod outage;
+mod recovery;
+mod revision;
 mod root_cause;
 mod rules;
 mod stages;
@@ -28,12 +32,13 @@ mod tracked;
 
 pub use dependents::Inquiry;
 pub use episode::Withheld;
+pub use recovery::Examination;
 pub use root_cause::{Failure, Upstream, Upstreams};
 pub use status::Status;
 
 use crate::incident::{Change, Doubt};
 use episode::Episode;
-use hale_model::diagnosis::Diagnosis;
+use hale_model::diagnosis::{Diagnosis, Verdict};
 use hale_model::map::Root;
 use hale_model::notify::NoticeKind;
 use hale_model::{ApprovalId, Digest, Incident, IncidentId, SymptomKind, Timestamp, Urgency};
@@ -56,6 +61,9 @@ pub struct Settings {
     pub page_delay: Duration,
     /// Whether every request and outcome is sent, whatever its urgency or explanation.
     pub every_anomaly: bool,
+    /// How long a service must work before a message says so, unless it serves clients. It is
+    /// `None` if there is no host to examine, and the end of the symptoms then counts.
+    pub recovery_period: Option<Duration>,
 }
 
 impl Settings {
@@ -82,8 +90,12 @@ pub struct Report<M> {
 pub enum Event<M> {
     /// Its cause was measured.
     Measured(Box<Diagnosis>),
+    /// The result of an [`Examination`].
+    Examined(Verdict),
     /// A run is about to start.
     Running(M),
+    /// That run begins to change the host.
+    Acting,
     /// A run has ended without anything to report.
     Idle(M),
     /// An operator approved the request, so its run is about to start.
@@ -136,6 +148,12 @@ pub struct Message<M> {
     pub content: Option<M>,
     /// Why the incident has ended without a measured recovery, if it has.
     pub doubt: Option<String>,
+    /// Whether it adds a cause to a page, so that it belongs to the receivers of that page.
+    pub is_revision: bool,
+    /// Whether a run is under way and has changed nothing yet.
+    pub is_preparing: bool,
+    /// What is wrong with a dependency that has no outage of its own.
+    pub clue: Option<String>,
 }
 
 /// Returns the key under which the same symptom on any host shares an alert.
@@ -236,6 +254,7 @@ impl<M: Clone> Pager<M> {
         settings: &Settings,
         is_held: impl Fn(&Incident) -> bool,
     ) -> Vec<Effect<M>> {
+        self.relate_recoveries();
         let mut all = Vec::from_iter(self.incidents.values_mut());
         all.sort_by_key(|tracked| std::cmp::Reverse(tracked.incident.urgency));
         let (mut effects, mut deviations, mut is_disturbed) = (vec![], vec![], false);

@@ -7,6 +7,7 @@
 pub mod account;
 pub mod address;
 pub mod belonging;
+pub mod boot;
 pub mod clients;
 pub mod command;
 pub mod config_test;
@@ -16,6 +17,7 @@ pub mod credentials;
 mod error;
 pub mod facts;
 pub mod files;
+mod fstab;
 pub mod foreground;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -39,6 +41,7 @@ pub mod terminal;
 pub mod tls;
 pub mod traffic;
 pub mod unit;
+pub mod verdict;
 pub mod work;
 
 pub use clients::Clients;

@@ -101,13 +101,11 @@ impl Briefing {
             // The guard knows who stopped it and when.
             analysis.cause = None;
         }
+        if fault::is_start_incidental(incident) {
+            analysis.cause = None;
+        }
         let mut briefing = Self::draft(fault::headline_of(incident), &analysis, activity);
         briefing.cause.extend(fault::clues(incident));
-        if let Activity::Running(playbook) = activity
-            && incident.cause_kind == Some(crate::cause::Kind::Starting)
-        {
-            briefing.action = format!("is waiting for the start before it goes on with {playbook}");
-        }
         let ended_at = fault::ended_at(incident, activity);
         if let Some(at) = ended_at {
             let lasted = span(at.since(incident.began_at()));
@@ -150,6 +148,28 @@ impl Briefing {
                 .extend(fault::unit_log(incident).filter(|_| is_current));
         }
         briefing.bounded()
+    }
+
+    /// Describes a successful run after which the service was not seen to work, for this reason.
+    pub fn of_unconfirmed_fix(incident: &Incident, run: &Ending, doubt: &str) -> Self {
+        let mut incident = incident.clone();
+        incident.resolved_at = None;
+        for symptom in &mut incident.symptoms {
+            symptom.ended_at = None;
+        }
+
+        let mut briefing = Self::of(&incident, &Activity::Ended(run.clone()));
+        briefing.action = format!("ran {}, but cannot confirm a recovery: {doubt}", run.run());
+        briefing.bounded()
+    }
+
+    /// Says that a run has not begun to change the host, as while it waits for an author or a start.
+    pub fn mark_preparing(&mut self, activity: &Activity) {
+        if let Activity::Running(playbook) = activity
+            && self.action == activity.action()
+        {
+            self.action = format!("plans to run {playbook}, and has changed nothing yet");
+        }
     }
 
     /// Describes a pending request without its incident.

@@ -79,6 +79,21 @@ pub enum Prospect {
     Useless,
 }
 
+/// Whether a service works, according to its manager, its probes and its clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// It works, and has served clients since the time in question.
+    Serves,
+    /// Nothing shows a fault, but no client has been seen to use it.
+    Works,
+    /// Something is amiss or could not be read, and that is no failure by itself.
+    Doubtful(String),
+    /// It fails in this way.
+    Fails(String),
+    /// It was uninstalled or disabled, or is no longer watched.
+    Removed(String),
+}
+
 /// The cause, changes and holders of an incident.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

@@ -6,6 +6,7 @@ mod local;
 mod probe;
 mod queue;
 mod report;
+mod revision;
 mod schedule;
 mod sender;
 mod stages;
@@ -268,6 +269,9 @@ impl<C: Cluster> Engine<C> {
     /// sent from memory.
     pub async fn submit(&self, notice: Notice) -> bool {
         let (settings, mut notice) = (self.settings(), self.routed(notice));
+        if notice.detail.is_revision() {
+            notice = self.read_alerts(|outbox, _| revision::of(notice, outbox));
+        }
         notice.detail.delivery.reporter = Some(self.cluster.topology().me);
         if notice.receivers.is_empty() {
             let is_needed = notice.is_page() || (notice.kind.opens() && self.every_anomaly());

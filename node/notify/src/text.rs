@@ -23,6 +23,8 @@ pub(crate) fn heading(notice: &Notice) -> (&'static str, &'static str) {
     use {NoticeKind::*, OutcomeStatus as Status};
     let is_over = notice.closes() || notice.detail.briefing.iter().any(|b| b.is_over);
     match &notice.kind {
+        Unresolved(_) | Raised if notice.detail.is_revision() => ("🔎", "Page updated"),
+        Approval { .. } if notice.detail.is_revision() => ("✋", "Approval required, page updated"),
         Unresolved(Status::RolledBack) => ("↩️", "Rolled back, action required"),
         Unresolved(Status::Aborted) => ("⚠️", "Aborted without changes, action required"),
         Unresolved(Status::Expired) => ("⌛", "Approval expired, action required"),

@@ -172,10 +172,13 @@ impl History {
     pub(super) fn earlier_fix(&self, id: &IncidentId) -> Option<String> {
         let state = lock(&self.state);
         let own = state.incidents.get(id)?;
+        own.harm.cause.as_ref()?;
+        // What was done during this incident has evidently not fixed it.
         let mut alike = state
             .incidents
             .values()
             .rev()
+            .filter(|i| i.id != own.id)
             .filter(|i| i.service == own.service && i.harm.cause == own.harm.cause);
         alike.find_map(|i| {
             Some(format!(

@@ -5,8 +5,9 @@ use hale_host::facts::Facts;
 use hale_host::manager::Managed;
 use hale_host::proc::{self, Process};
 use hale_model::change::{Change, State};
+use hale_model::diagnosis::Verdict;
 use hale_model::notify::Notice;
-use hale_model::{Incident, ServiceName};
+use hale_model::{Incident, ServiceName, Urgency};
 use hale_support::now;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,17 @@ impl Context {
         let mut acts = edits(&incident, &current);
         acts.extend(Box::pin(restart(&facts, now().since(began_at))).await);
         let text = Some(acts.join("; ")).filter(|text| !text.is_empty())?;
+
+        // A service in a crash loop also has a new process whenever its symptoms pause.
+        tokio::time::sleep(self.recovery_period()).await;
+        let is_failing =
+            |(_, name, urgency): &(_, ServiceName, _)| name == service && *urgency == Urgency::Page;
+        if self.paging.failing_services().iter().any(is_failing) {
+            return None;
+        }
+        let verdict = Box::pin(self.verdict(service, began_at)).await;
+        matches!(verdict, Verdict::Serves | Verdict::Works).then_some(())?;
+
         self.publish(timeline::manual_fix(&incident, text.clone(), now()));
         self.deps
             .history
@@ -57,7 +69,9 @@ async fn restart(facts: &Facts, outage: Duration) -> Option<String> {
         Some(Managed::Unit(_)) => {
             // systemd counts only its own restarts. A server may serve before its unit is active.
             let unit = facts.unit().await.ok()??;
-            (!unit.is_down() && unit.restarts == 0).then_some(())?;
+            // A socket starts its service for the next client.
+            let is_on_demand = unit.triggered_by.iter().any(|by| by.ends_with(".socket"));
+            (!unit.is_down() && unit.restarts == 0 && !is_on_demand).then_some(())?;
             (unit.name.as_str(), Duration::from_secs(unit.uptime_seconds))
         }
         // It may have been restarted by its manager.

@@ -4,6 +4,7 @@
 mod roots;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 
 use super::notify::Alert;
 use super::{CALL_TIMEOUT, Context, timeline};
@@ -11,11 +12,12 @@ use hale_config::NotifyConfig;
 use hale_decision::actor as decision;
 use hale_decision::incident::Change;
 use hale_decision::paging::{Effect, Event, Message, Pager, Settings, Status, Withheld, alert_key};
-use hale_model::briefing::Activity;
+use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::Approval;
-use hale_model::notify::{AlertRoot, News, Notice, NoticeKind};
+use hale_model::notify::{AlertRoot, Detail, News, Notice, NoticeKind};
 use hale_model::sync::lock;
-use hale_model::{Incident, IncidentId, ServiceName, Timestamp, Urgency};
+use hale_model::{Incident, IncidentId, OutcomeStatus, ServiceName, Timestamp, Urgency};
+use hale_playbooks::language::Impact;
 use hale_storage::data_dir::write_private;
 use hale_support::now;
 use std::collections::BTreeSet;
@@ -43,6 +45,8 @@ pub(super) struct Paging {
     changed: Notify,
     relink: Notify,
     roots: roots::Roots,
+    /// The services that were watched when their tracked incidents opened.
+    watched: Mutex<BTreeSet<ServiceName>>,
     /// Held from a poll until its messages are queued, so that no save can mark them as sent earlier.
     sending: tokio::sync::Mutex<()>,
 }
@@ -65,6 +69,7 @@ impl Paging {
             changed: Notify::new(),
             relink: Notify::new(),
             roots: roots::Roots::default(),
+            watched: Mutex::default(),
             sending: tokio::sync::Mutex::default(),
         }
     }
@@ -79,7 +84,7 @@ impl Paging {
     /// Returns false if the incident is not tracked.
     pub(super) fn on(&self, id: &IncidentId, event: Event<Activity>) -> bool {
         // Measurements are frequent, and are made again after a restart.
-        let is_durable = !matches!(event, Event::Measured(_));
+        let is_durable = !matches!(event, Event::Measured(_) | Event::Examined(_));
         let is_tracked = lock(&self.pager).on(now(), id, event);
         (self.is_unsaved).fetch_or(is_tracked && is_durable, Ordering::SeqCst);
         is_tracked
@@ -152,6 +157,7 @@ impl Context {
         loop {
             self.compare_with_peers();
             self.send_due().await;
+            self.examine_recoveries();
             self.paging.save().await;
             let is_idle = lock(&self.paging.pager).incidents().next().is_none();
             let has_episode = lock(&self.paging.pager).has_episode();
@@ -189,11 +195,29 @@ impl Context {
             })
     }
 
+    /// Returns whether a message would page again only because a routine fix has not helped. Nobody
+    /// chose that run, and it leaves nothing half done.
+    fn is_useless_fix(&self, message: &Message<Activity>) -> bool {
+        let Some(Activity::Ended(run)) = &message.content else {
+            return false;
+        };
+        let library = self.deps.library.snapshot();
+        let name = run.playbook.as_ref().and_then(|name| name.parse().ok());
+        let playbook = name.and_then(|name| library.get(&name));
+        message.news.is_only_failure
+            && run.by.is_none()
+            && run.status != OutcomeStatus::Abandoned
+            && playbook.is_some_and(|playbook| playbook.impact == Impact::Routine)
+    }
+
     async fn send_due(self: &Arc<Self>) {
         let (paging, config) = (&self.paging, self.deps.config.current());
         let has_quorum = self.deps.consensus.metrics().leader.is_some();
         lock(&paging.pager).set_quorum(now(), has_quorum);
-        let settings = settings(&config.notify, self.notifier.every_anomaly());
+        let settings = Settings {
+            recovery_period: Some(self.recovery_period()),
+            ..settings(&config.notify, self.notifier.every_anomaly())
+        };
         let services =
             BTreeSet::from_iter(lock(&paging.pager).incidents().map(|i| i.service.clone()));
         // For a proxy, the lookup reads the host.
@@ -229,7 +253,11 @@ impl Context {
                     };
                     let incident = message.incident.clone();
                     message.news.replicas = self.replicas(&incident);
+                    let is_useless_fix = self.is_useless_fix(&message);
                     let mut notice = notice(*message, approval.as_ref(), has_quorum, now());
+                    if is_useless_fix && self.notifier.held_by(&notice).is_none() {
+                        notice.detail.harm = Detail::REVISION.into();
+                    }
                     self.recall_manual_fix(&incident, &mut notice);
                     if notice.is_page() && !notice.detail.is_quiet {
                         if let Some(stage) = self.notifier.held_by(&notice) {
@@ -267,6 +295,7 @@ pub(super) fn settings(notify: &NotifyConfig, every_anomaly: bool) -> Settings {
         deadline: notify.deadline.0,
         page_delay: notify.page_delay(),
         every_anomaly,
+        recovery_period: None,
     }
 }
 
@@ -285,6 +314,13 @@ pub(super) fn notice(
         // A warning may outlast the harm.
         incident.resolved_at.get_or_insert(at);
     }
+    let unconfirmed_fix = match (&kind, &message.content, &message.doubt) {
+        (NoticeKind::Fixed { .. }, Some(Activity::Ended(run)), Some(doubt)) => {
+            Some(Briefing::of_unconfirmed_fix(&incident, run, doubt))
+        }
+        _ => None,
+    };
+    let is_failing = kind.opens() || message.is_revision;
     let activity = match (message.doubt, message.content) {
         (Some(doubt), _) => Activity::Closed(doubt),
         (_, None | Some(Activity::Running(_) | Activity::AwaitingTurn(_)))
@@ -292,16 +328,30 @@ pub(super) fn notice(
         {
             Activity::NoQuorum
         }
-        (_, Some(activity)) if kind.opens() => activity.while_failing(),
+        (_, Some(activity)) if is_failing => activity.while_failing(),
         (_, content) => content.unwrap_or_default(),
     };
     let mut alert = Alert::of(&incident, &activity);
+    if let Some(briefing) = unconfirmed_fix {
+        alert.briefing = briefing;
+    }
+    if message.is_preparing {
+        alert.briefing.mark_preparing(&activity);
+    }
+    alert.briefing.cause.extend(message.clue);
     if let Some(approval) = approval {
         alert = alert.with_plan(approval);
     }
     let environment = &incident.environment;
     alert.key = alert_key(&incident, &message.key);
-    let mut notice = alert.into_notice(kind, environment, at);
+    let mut notice = match message.is_revision && !kind.opens() {
+        // Unlike other updates, it has the diffs.
+        true => Notice {
+            kind,
+            ..alert.into_notice(NoticeKind::Raised, environment, at)
+        },
+        false => alert.into_notice(kind, environment, at),
+    };
     let detail = &mut notice.detail;
     detail.is_quiet = message.is_quiet;
     detail.news = Some(News {
@@ -320,6 +370,9 @@ pub(super) fn notice(
     if let Some(symptom) = incident.symptoms.first().filter(|_| message.is_worse) {
         // The key can contain a log line.
         detail.harm = hale_model::Digest::of(symptom.key.as_bytes()).short();
+    }
+    if message.is_revision {
+        detail.harm = Detail::REVISION.into();
     }
     notice
 }

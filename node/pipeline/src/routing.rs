@@ -36,6 +36,7 @@ impl Context {
         self.map.observe(&batch.samples);
         self.senders.observe(batch.at, &batch.samples);
         self.checks.observe(batch.at, &batch.samples);
+        self.known_good.retract_unused(&batch.events);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
         let accepted = self.slots.baseline.call(HANDOFF_TIMEOUT, observe).await;
         if accepted.is_none() {
@@ -77,6 +78,7 @@ impl Context {
 
     pub(super) async fn on_incident_change(self: Arc<Self>, change: Change) {
         self.paging.on_change(&change);
+        self.note_watched(change.incident());
         let series = |i: &Incident| {
             i.anomalies
                 .iter()

@@ -63,7 +63,7 @@ impl Announcements {
             }
             // The sensors have yet to confirm the fix.
             _ if is_down => !activity.is_success(),
-            _ => is_announced && (!is_open || activity.is_success()),
+            _ => is_announced && !status.is_unconfirmed && (!is_open || activity.is_success()),
         };
         if !is_news {
             return None;
@@ -80,11 +80,8 @@ impl Announcements {
         }
 
         let mut briefing = Briefing::of(incident, &activity);
-        if let Activity::Running(playbook) = &activity
-            && is_waiting
-            && briefing.action == activity.action()
-        {
-            briefing.action = format!("plans to run {playbook}, and has changed nothing yet");
+        if is_waiting {
+            briefing.mark_preparing(&activity);
         }
         let plans = self.plans.entry(incident.id.clone()).or_default();
         if !plans.insert(wording::plan(&briefing)) {

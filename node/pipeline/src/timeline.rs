@@ -1,7 +1,6 @@
 //! Builds the timeline events of an incident. The text of an event is one short line; `detail`
 //! has the exact values.
 
-use hale_decision::incident::Doubt;
 use hale_decision::paging::Withheld;
 use hale_model::briefing::Activity;
 use hale_model::decision::NOMINATED_GATE;
@@ -79,7 +78,7 @@ pub(super) fn resolved(incident: &Incident) -> TimelineEvent {
 }
 
 /// Returns the event for an incident that ended without a measured recovery.
-pub(super) fn closed(incident: &Incident, doubt: &Doubt) -> TimelineEvent {
+pub(super) fn closed(incident: &Incident, doubt: &impl std::fmt::Display) -> TimelineEvent {
     let seconds = incident.updated_at.since(incident.opened_at).as_secs_f64();
     let text = format!("closed without a measured recovery: {doubt}");
     let detail = json!({"seconds_open": seconds, "recovered": false, "doubt": doubt.to_string()});

@@ -287,7 +287,7 @@ fn fifty_hosts_with_the_same_fault_produce_one_page() {
     assert_eq!(shops.pages(), ["trigger", "resolve"]);
     let hooks = shops.receivers.accepted("/hook", "\"service\":\"shop\"");
     // Hosts that join after the page are named in updates, which wake no one.
-    let is_update = |hook: &Value| hook["type"] == "alert.updated" && hook["urgency"] == "notice";
+    let is_update = |hook: &Value| hook["type"] == "alert.updated" && hook["worse"] == false;
     let types: Vec<_> = hooks
         .iter()
         .filter(|hook| !is_update(hook))

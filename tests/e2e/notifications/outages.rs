@@ -211,7 +211,9 @@ fn a_dependent_on_another_node_joins_the_alert_until_it_outlasts_the_cause() {
     std::fs::remove_file(&stock.broken).unwrap();
     let own = on_call.message(&[("urgency", "page"), ("summary", "billing on host-2")]);
     assert_ne!(own["alert"], page["alert"]);
+    let wakes = |m: &&Value| m["type"] == "alert.triggered" || m["worse"] == true;
     let pages = on_call.messages.iter().filter(|m| m["urgency"] == "page");
+    let pages = pages.filter(wakes);
     assert_eq!(pages.count(), 2, "{:#}", json!(on_call.messages));
 }
 

@@ -18,6 +18,8 @@ pub(crate) const PAGING_DEADLINE: Duration = Duration::from_secs(60);
 const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long after it is due a notification may arrive.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a node may withhold a fix until it has seen the service work.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A regular expression that ignores case.
 #[derive(Debug, Clone, Deserialize)]
@@ -129,8 +131,9 @@ pub(crate) fn await_expected(
     if node.inbox.url().is_none() {
         return Ok(vec![]);
     }
-    let withheld_for = until_deadline(&node.incidents()?, node.host.now()?);
-    let is_due = seen.has_acted() || withheld_for.is_some();
+    let of_incidents = until_deadline(&node.incidents()?, node.host.now()?);
+    let withheld_for = of_incidents.max(seen.has_acted().then_some(RECOVERY_TIMEOUT));
+    let is_due = withheld_for.is_some();
     let timeout = withheld_for.unwrap_or_default() + node.host.stretch(DELIVERY_TIMEOUT);
     let has_arrived = || {
         let texts = node.inbox.texts();

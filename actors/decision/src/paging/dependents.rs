@@ -1,6 +1,6 @@
 //! Moves incidents into and out of the alerts of their root causes.
 
-use super::root_cause::{Dependent, Failure, Link, Upstream, Upstreams, is_resource};
+use super::root_cause::{Dependent, Failure, Link, MAX_LAG, Upstream, Upstreams, is_resource};
 use super::tracked::Tracked;
 use super::{Message, Pager, alert_key};
 use hale_model::briefing::headline;
@@ -31,6 +31,8 @@ pub(super) struct Grouping {
     pub(super) joined: Option<(IncidentId, String)>,
     /// It paged without a root, and so keeps its own alert.
     pub(super) is_independent: bool,
+    /// See [`Message::clue`].
+    pub(super) clue: Option<String>,
 }
 
 impl Grouping {
@@ -101,6 +103,7 @@ impl<M: Clone> Pager<M> {
     /// Finds an incident's root, given the state of its dependencies.
     pub fn link(&mut self, now: Timestamp, id: &IncidentId, upstreams: &Upstreams) {
         let local = self.failures(now);
+        let clue = self.clue(id, &upstreams.local);
         let Some(tracked) = self.incidents.get_mut(id).filter(|t| t.may_have_root()) else {
             return;
         };
@@ -121,6 +124,7 @@ impl<M: Clone> Pager<M> {
         let (grouping, may_depend) = (&mut tracked.grouping, blame.allows_dependency());
         grouping.is_silent =
             link.is_none() && may_depend && upstreams.all().any(|u| *u == Upstream::Silent);
+        grouping.clue = grouping.clue.take().or(clue).filter(|_| may_depend);
         grouping.is_in_cycle = may_depend && upstreams.lead_back_to(id);
         if link.is_some() {
             grouping.recovered_at = None;
@@ -152,6 +156,27 @@ impl<M: Clone> Pager<M> {
         }
         grouping.link = link;
         tracked.copy_root();
+    }
+
+    /// Describes a local dependency that began to log errors, or was removed, about when an incident
+    /// began. Neither is an outage, so no page would name it, and neither can hold one.
+    fn clue(&self, id: &IncidentId, dependencies: &[ServiceName]) -> Option<String> {
+        let began_at = self.incidents.get(id)?.incident.began_at();
+        self.incidents.values().find_map(|other| {
+            let incident = &other.incident;
+            let service = incident.service.as_ref()?;
+            let distance =
+                (began_at.since(incident.opened_at)).max(incident.opened_at.since(began_at));
+            if !dependencies.contains(service) || distance > MAX_LAG || other.outage.is_lasting() {
+                return None;
+            }
+
+            let logs_errors = other.ending.is_none() && other.shows(&[SymptomKind::Logged]);
+            let logged = || incident.cause.as_deref().unwrap_or(&incident.title);
+            let is_only_logged = logs_errors && incident.urgency < Urgency::Page;
+            let fault = other.removal().or(is_only_logged.then(logged))?;
+            Some(format!("it depends on {service}: {fault}"))
+        })
     }
 
     /// Brings a root's deadline forward to that of a dependent, because its own page says more.

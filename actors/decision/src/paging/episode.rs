@@ -253,6 +253,9 @@ impl<M> Closing<M> {
             resolves: false,
             content: self.content,
             doubt: self.doubt,
+            is_revision: false,
+            is_preparing: false,
+            clue: None,
         }
     }
 }

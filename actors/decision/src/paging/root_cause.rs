@@ -14,7 +14,7 @@ use std::time::Duration;
 /// Two hosts detect one fault within this time of each other.
 const MAX_HEAD_START: Duration = Duration::from_secs(20);
 /// A service that has worked for this long without a dependency does not need it.
-const MAX_LAG: Duration = Duration::from_secs(90);
+pub(super) const MAX_LAG: Duration = Duration::from_secs(90);
 /// An outage this long after a resource became scarce is more harm, and pages again.
 const WORSENING_DELAY: Duration = Duration::from_secs(60);
 /// Limit on the incidents between a dependent and its root.
@@ -66,6 +66,10 @@ pub struct Upstreams {
     pub others: Vec<Upstream>,
     /// The dependencies of which some instance works.
     pub working: Vec<ServiceName>,
+    /// The dependencies of its local dependencies, if those report no failure themselves.
+    pub indirect: Vec<Upstream>,
+    /// The services of this host that it uses, directly or through another.
+    pub local: Vec<ServiceName>,
 }
 
 impl Upstreams {
@@ -150,6 +154,15 @@ impl Dependent<'_> {
                 .iter()
                 .filter_map(|one| self.link_to(one, false, &upstreams.working)),
         );
+        // Nothing shows that its requests reach the service behind another, so that is a guess.
+        let indirect = upstreams.indirect.iter().filter_map(|one| {
+            let link = self.link_to(one, false, &[])?;
+            Some(Link {
+                is_guess: true,
+                ..link
+            })
+        });
+        let links = links.chain(indirect);
         // Of two faults, it stays with the one that it has. The other has an alert of its own.
         links.min_by_key(|link| {
             let is_new = self.link.is_none_or(|old| old.root.key != link.root.key);

@@ -35,6 +35,8 @@ impl<M: Clone> Tracked<M> {
         if self.outage.is_empty() && self.ending.is_none() && !self.may_have_root() {
             // The next outage may have another cause.
             (self.grouping.link, self.grouping.blame) = (None, None);
+            self.grouping.clue = None;
+            self.original_causes.clear();
             self.copy_root();
         }
         let mut messages = Vec::from_iter(self.leave());
@@ -50,12 +52,10 @@ impl<M: Clone> Tracked<M> {
             messages.extend(self.notice(now, settings));
         }
         if !is_held {
-            messages.extend(self.announce_cause(now));
+            messages.extend(self.revise_page(now));
         }
-        if !self.outage.is_lasting() {
-            messages.extend(self.announce_fix());
-            messages.extend(self.close(now, settings, is_held));
-        }
+        messages.extend(self.announce_earlier_fix());
+        messages.extend(self.conclude(now, settings, is_held));
         messages
     }
 
@@ -84,6 +84,13 @@ impl<M: Clone> Tracked<M> {
             None => self.was_announced,
         };
         self.grouping.is_independent = link.is_none();
+        // That Hale knew no fix for an earlier warning says nothing about this harm.
+        let is_outdated = |need: &mut Need<M>| {
+            need.at < since && need.report.kind == ESCALATED && !need.is_failed_run()
+        };
+        if !self.is_paged() && self.need.take_if(is_outdated).is_some() {
+            self.activity = None;
+        }
         self.outage.mark_paged(now);
         Some(Message {
             is_worse,
@@ -115,7 +122,11 @@ impl<M: Clone> Tracked<M> {
         }
         let warning = self.due_warning(now, settings).cloned();
         let is_new = need.is_some_and(|need| settings.every_anomaly || self.is_news(now, need));
-        (warning.is_some() || is_new).then(|| self.announce(Urgency::Notice, warning.as_ref()))
+        let is_revision = warning.is_none() && self.cause_news().is_some();
+        (warning.is_some() || is_new).then(|| Message {
+            is_revision,
+            ..self.announce(Urgency::Notice, warning.as_ref())
+        })
     }
 
     /// Returns whether log lines and requests only echo an outage, its own or that of its root.
@@ -223,6 +234,8 @@ impl<M: Clone> Tracked<M> {
                         .chain(self.incident.cause_ids())
                         .collect(),
                 ),
+                cause: Some(self.incident.cause.clone().unwrap_or_default()),
+                has_clue: self.grouping.clue.is_some(),
                 new_cause_since: None,
                 began_at: self
                     .alert
@@ -239,7 +252,7 @@ impl<M: Clone> Tracked<M> {
     }
 
     /// Announces a fix, which is also the closing message.
-    fn announce_fix(&mut self) -> Option<Message<M>> {
+    pub(super) fn announce_fix(&mut self) -> Option<Message<M>> {
         let fix = self.fix.take()?;
         // The fix of an outage does not resolve the warning that its incident was announced for.
         let symptoms = &self.incident.symptoms;
@@ -280,24 +293,6 @@ impl<M: Clone> Tracked<M> {
                 .as_ref()?
                 .to_string(),
         )
-    }
-
-    /// Sends a cause that was measured after the page, unless a request or an outcome soon does.
-    fn announce_cause(&mut self, now: Timestamp) -> Option<Message<M>> {
-        // The person who has the page may stop the service to repair it.
-        let is_open = self.outage.has_paged()
-            && self.grouping.shared().is_none()
-            && !self.is_running
-            && self.incident.cause_kind != Some(hale_model::cause::Kind::Stopped);
-        let (alert, causes) = (self.alert.as_mut()?, self.incident.cause_ids());
-        let named = alert.causes.get_or_insert_with(|| causes.clone());
-        let is_new = is_open && !causes.is_empty() && named.is_disjoint(&causes);
-        alert.new_cause_since = is_new.then(|| alert.new_cause_since.unwrap_or(now));
-        if now.since(alert.new_cause_since?) < SENSOR_LAG {
-            return None;
-        }
-        named.extend(causes);
-        Some(self.message(NoticeKind::Update, self.activity.clone()))
     }
 
     /// Sends the failing downstream if its spans have arrived after the alert.
@@ -400,13 +395,15 @@ impl<M: Clone> Tracked<M> {
             .grouping
             .shared()
             .filter(|_| kind.opens() && !self.outage.is_empty());
+        let mut causes = self.incident.cause_ids();
+        causes.extend(self.original_causes.iter().cloned());
         Message {
             incident: self.incident.clone(),
             key: self.signal().to_owned(),
             root: link.map(|link| link.root.clone()),
             is_quiet: false,
             news: hale_model::notify::News {
-                causes: self.incident.cause_ids(),
+                causes,
                 began_at: self.incident.began_at(),
                 is_link_guessed: link.is_some_and(|link| link.is_guess)
                     && self.grouping.blame == Some(hale_model::diagnosis::Blame::Unknown),
@@ -420,6 +417,9 @@ impl<M: Clone> Tracked<M> {
             resolves: false,
             content,
             doubt: None,
+            is_revision: false,
+            is_preparing: self.is_running && !self.is_acting,
+            clue: self.grouping.clue.clone().filter(|_| link.is_none()),
         }
     }
 }

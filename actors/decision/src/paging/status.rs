@@ -14,15 +14,18 @@ pub struct Status<'a, M> {
     pub doubt: Option<&'a str>,
     /// Whether a restart, a deploy or other ordinary work explains its harm.
     pub is_ordinary_work: bool,
+    /// Whether its symptoms have ended, and its service has yet to be seen to work.
+    pub is_unconfirmed: bool,
 }
 
-impl<M> Pager<M> {
+impl<M: Clone> Pager<M> {
     /// Returns the state of the tracked incidents, including those that have just ended.
     pub fn statuses(&self) -> impl Iterator<Item = Status<'_, M>> {
         self.incidents.values().map(|tracked| Status {
             incident: &tracked.incident,
             activity: tracked.activity.as_ref(),
-            doubt: tracked.ending.as_ref().and_then(|end| end.doubt.as_deref()),
+            doubt: tracked.doubt(),
+            is_unconfirmed: tracked.awaits_verdict(),
             is_ordinary_work: tracked.outage.is_ordinary_work(),
         })
     }

@@ -1,10 +1,13 @@
 //! Scenarios on a virtual clock. `page:escalated@8` is a page at second 8, and `!` marks it as worse.
+//! `+` marks the revision of a page, and `?` a doubt after an examination.
 
 mod episodes;
+mod recoveries;
 
 use super::*;
 use Step::*;
 use hale_model::SymptomKind::{Alert, Check, Deviation, Down, Logged};
+use hale_model::cause::Kind;
 use hale_model::diagnosis::{Condition, Explanation};
 use hale_model::{OutcomeStatus, Symptom, SymptomKind};
 
@@ -24,6 +27,10 @@ enum Step {
     Window(bool),
     EveryAnomaly,
     Quorum(bool),
+    /// From now on, an examination has this result.
+    Find(fn() -> Verdict),
+    /// From now on, a measurement finds this cause.
+    Name(Kind, &'static str),
 }
 
 const FAIL: Step = Show("check:web", Check, Urgency::Page);
@@ -113,6 +120,7 @@ fn check(steps: &[(i64, Step)], expected: &str) {
         deadline: Duration::from_secs(60),
         page_delay: Duration::ZERO,
         every_anomaly: false,
+        recovery_period: None,
     };
     let mut incident = new_incident(Timestamp::from_secs(0));
     let mut found = Diagnosis {
@@ -120,6 +128,7 @@ fn check(steps: &[(i64, Step)], expected: &str) {
         ..Diagnosis::default()
     };
     let (mut pager, mut is_held, mut log) = (Pager::<u8>::default(), false, vec![]);
+    let mut verdict = None;
     for second in 0..900 {
         let now = Timestamp::from_secs(second);
         for (_, step) in steps.iter().filter(|(at, _)| *at == second) {
@@ -128,6 +137,11 @@ fn check(steps: &[(i64, Step)], expected: &str) {
                 Window(is_on) => is_held = is_on,
                 Quorum(has_quorum) => pager.set_quorum(now, has_quorum),
                 EveryAnomaly => settings.every_anomaly = true,
+                Find(result) => {
+                    settings.recovery_period = Some(Duration::from_secs(30));
+                    verdict = Some(result());
+                }
+                Name(kind, text) => (found.kind, found.cause) = (Some(kind), Some(text.into())),
                 _ => {}
             }
             if let Some(change) = change(*step, now, &mut incident) {
@@ -137,9 +151,18 @@ fn check(steps: &[(i64, Step)], expected: &str) {
             }
         }
         pager.on(now, &incident.id, Event::Measured(found.clone().into()));
+        for examination in pager.take_examinations(now) {
+            let examined = Event::Examined(verdict.clone().unwrap());
+            pager.on(now, &examination.incident, examined);
+        }
         for effect in pager.poll(now, &settings, |_| is_held) {
             if let Effect::Send(m) = effect {
                 let (urgency, mark) = (m.urgency.as_str(), if m.is_worse { "!" } else { "" });
+                let mark = match (m.is_revision, m.doubt.is_some() && verdict.is_some()) {
+                    (true, _) => "+",
+                    (_, true) => "?",
+                    _ => mark,
+                };
                 log.push(format!("{urgency}:{}{mark}@{second}", m.kind.outcome()));
             }
         }

@@ -2,8 +2,10 @@
 
 use super::dependents::Grouping;
 use super::outage::Outage;
+use super::recovery::Recovery;
 use super::{Event, Report, Withheld};
 use crate::incident::{CONFIRMED_KEY, is_mere_deviation};
+use hale_model::cause::Kind;
 use hale_model::diagnosis::{Diagnosis, Explanation};
 use hale_model::notify::NoticeKind;
 use hale_model::{
@@ -11,7 +13,7 @@ use hale_model::{
     Urgency,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long an ended incident is kept for the outcome of its run.
@@ -40,6 +42,8 @@ pub(super) struct Tracked<M> {
     suspended: Option<Need<M>>,
     /// A successful run that has not been announced.
     pub(super) fix: Option<Report<M>>,
+    /// An earlier one, which was still waiting for its confirmation.
+    pub(super) earlier_fix: Option<Report<M>>,
     /// When a run succeeded, unless a person has been needed since.
     pub(super) fixed_at: Option<Timestamp>,
     report_ids: Vec<Digest>,
@@ -57,6 +61,18 @@ pub(super) struct Tracked<M> {
     pub(super) withheld: Option<Withheld>,
     /// The stage that last held its page.
     pub(super) stage: Option<hale_model::notify::Stage>,
+    /// The current run has begun to change the host.
+    #[serde(default)]
+    pub(super) is_acting: bool,
+    /// The causes that were measured before the first run of this outage changed the host.
+    #[serde(default)]
+    pub(super) original_causes: BTreeSet<String>,
+    /// The wait for its service to work, since its symptoms ended.
+    #[serde(default)]
+    pub(super) recovery: Option<Recovery>,
+    /// The incidents of this host that have failed with it.
+    #[serde(default)]
+    pub(super) dependents: BTreeSet<IncidentId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -91,7 +107,13 @@ pub(super) struct OpenAlert {
     /// The failing downstream that it has named.
     pub(super) downstream: Option<String>,
     /// The causes that it has named. Absent in the state of an earlier release.
-    pub(super) causes: Option<std::collections::BTreeSet<String>>,
+    pub(super) causes: Option<BTreeSet<String>>,
+    /// The text of the cause that its receivers have, which is empty if they have none. Absent in
+    /// the state of an earlier release.
+    pub(super) cause: Option<String>,
+    /// Whether they have the clue about a dependency.
+    #[serde(default)]
+    pub(super) has_clue: bool,
     /// Since when another cause has been measured.
     pub(super) new_cause_since: Option<Timestamp>,
     /// When the harm began for which it paged, perhaps in an earlier incident.
@@ -130,6 +152,7 @@ impl<M: Clone> Tracked<M> {
             need: None,
             suspended: None,
             fix: None,
+            earlier_fix: None,
             fixed_at: None,
             report_ids: vec![],
             key: None,
@@ -140,6 +163,10 @@ impl<M: Clone> Tracked<M> {
             is_attended: false,
             withheld: None,
             stage: None,
+            is_acting: false,
+            original_causes: BTreeSet::new(),
+            recovery: None,
+            dependents: BTreeSet::new(),
         }
     }
 
@@ -164,6 +191,9 @@ impl<M: Clone> Tracked<M> {
     /// Returns the state with which the next incident of the same outage starts.
     pub(super) fn reopened(self) -> Self {
         Self {
+            // A fix that still waits for its confirmation must not get lost.
+            fix: self.fix,
+            recovery: self.recovery,
             outage: self.outage,
             key: self.key,
             was_announced: self.was_announced,
@@ -225,6 +255,12 @@ impl<M: Clone> Tracked<M> {
                 self.suspended = request.or(self.suspended.take());
                 self.set_activity(activity, true);
             }
+            Event::Examined(verdict) => {
+                if let Some(recovery) = &mut self.recovery {
+                    recovery.record(now, verdict);
+                }
+            }
+            Event::Acting => self.on_acting(),
             Event::Manual => self.attend(),
             Event::Approved(activity) => {
                 self.attend();
@@ -266,7 +302,23 @@ impl<M: Clone> Tracked<M> {
         }
     }
 
+    /// Keeps the identity of the fault. A restart that fails turns a hang into a crash, while the
+    /// other hosts with the same fault still hang, and all of them must share one page.
+    fn on_acting(&mut self) {
+        self.is_acting = true;
+        if !self.outage.is_lasting() || !self.original_causes.is_empty() {
+            return;
+        }
+
+        self.original_causes = self.incident.cause_ids();
+        if matches!(self.incident.cause_kind, Some(Kind::Hung | Kind::Erroring)) {
+            self.key = Some(self.signal().to_owned());
+        }
+    }
+
     fn set_activity(&mut self, activity: M, is_running: bool) {
+        // A decision can repeat the event of a run that is under way.
+        self.is_acting &= self.is_running;
         (self.activity, self.is_running) = (Some(activity), is_running);
         // The next run does not undo what a failed one has left.
         let failed = NoticeKind::Unresolved(OutcomeStatus::Failed);
@@ -284,10 +336,14 @@ impl<M: Clone> Tracked<M> {
             self.attend();
             self.set_activity(report.content.clone(), false);
             self.outage.mark_fixed();
+            self.earlier_fix = self.fix.take().filter(|_| self.recovery.is_some());
+            self.recovery.take_if(|recovery| recovery.is_settled());
             (self.fix, self.fixed_at) = (Some(report), Some(now));
             return;
         }
-        (self.is_running, self.fix) = (false, None);
+        // A fix that only waits for its confirmation is still announced.
+        self.fix.take_if(|_| self.recovery.is_none());
+        self.is_running = false;
         let mut need = Need {
             report,
             at: now,
@@ -338,6 +394,7 @@ impl<M: Clone> Tracked<M> {
         let is_pending = |need: &Need<M>| !need.is_sent && need.is_failed_run();
         self.ending.as_ref().is_some_and(is_old)
             && self.alert.is_none()
+            && !self.awaits_verdict()
             && !self.need.as_ref().is_some_and(is_pending)
     }
 }

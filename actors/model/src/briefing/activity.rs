@@ -255,7 +255,7 @@ impl Request {
 
 impl Ending {
     /// Names the playbook, and the person on whose word it ran.
-    fn run(&self) -> String {
+    pub(super) fn run(&self) -> String {
         let name = self.playbook.as_deref().unwrap_or("a playbook");
         match &self.by {
             Some(by) => format!("{name} (approved by {by})"),

@@ -78,6 +78,15 @@ pub(super) fn is_alert_after_harm(incident: &Incident) -> bool {
         && incident.symptoms.iter().any(is_title)
 }
 
+/// Returns whether the measured cause is a start that does not explain the fault. A service looks
+/// as if it were starting between two crashes, and a limit may be reached just after a start.
+pub(super) fn is_start_incidental(incident: &Incident) -> bool {
+    let is_tied = incident.changes.iter().any(|c| c.evidence.is_some());
+    let is_limit = |s: &Symptom| s.kind == SymptomKind::Limit && s.text == statement(incident);
+    incident.cause_kind == Some(crate::cause::Kind::Starting)
+        && (is_tied || incident.symptoms.iter().any(is_limit))
+}
+
 /// Returns when the fault ended, if that was measured.
 pub(super) fn ended_at(incident: &Incident, activity: &Activity) -> Option<Timestamp> {
     // Log lines and deviations trail a fault.

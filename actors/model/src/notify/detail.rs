@@ -37,6 +37,17 @@ pub struct Detail {
     pub news: Option<News>,
 }
 
+impl Detail {
+    /// The [`harm`](Self::harm) of a notice that updates a page. It is a value and not a field, so
+    /// that every version of the ledger's rules stores it.
+    pub const REVISION: &str = "revision";
+
+    /// Returns whether it updates a page that has been sent.
+    pub fn is_revision(&self) -> bool {
+        self.harm == Self::REVISION
+    }
+}
+
 /// The facts from which the outbox decides whether a report adds anything to its alert.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

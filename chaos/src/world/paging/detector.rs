@@ -101,6 +101,7 @@ impl Detector {
             deadline: config.deadline.0,
             page_delay: config.page_delay(),
             every_anomaly: false,
+            recovery_period: None,
         };
         self.pager
             .set_quorum(around.wall, around.topology.leader.is_some());

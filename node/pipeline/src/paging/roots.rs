@@ -167,6 +167,7 @@ impl Context {
                 .take(MAX_DEPENDENCIES)
                 .map(|d| (d.address, d.target)),
         );
+        let direct = Vec::from_iter(edges.iter().filter_map(|(_, to)| self.local_service(to)));
         let (mut named, mut named_edge) = (vec![], None);
         if let Some(peer) = inquiry.peer {
             if let Some(service) = &inquiry.service {
@@ -206,6 +207,7 @@ impl Context {
                 .extend(service.filter(|_| faults.is_empty()));
             upstreams.others.extend(faults);
         }
+        Box::pin(self.look_behind(inquiry.service.as_ref(), direct, &mut upstreams)).await;
         lock(&self.paging.pager).link(now(), &inquiry.incident, &upstreams);
         // A root that is further away must learn of the deadline too.
         let root = inquiry
@@ -214,6 +216,34 @@ impl Context {
         if let Some(host) = root.and_then(|root| root.host) {
             self.ask_host(&host, FRESH_PERIOD).await;
         }
+    }
+
+    fn local_service(&self, target: &Target) -> Option<ServiceName> {
+        let local = target.service().filter(|at| at.host == self.deps.host)?;
+        Some(local.service.clone())
+    }
+
+    /// Adds what is wrong behind the local dependencies that seem to work. An application server
+    /// passes its checks without its database, while the web server in front of it fails.
+    async fn look_behind(
+        self: &Arc<Self>,
+        own: Option<&ServiceName>,
+        direct: Vec<ServiceName>,
+        upstreams: &mut Upstreams,
+    ) {
+        let working = direct.iter().filter(|s| upstreams.working.contains(s));
+        let edges = working.flat_map(|service| self.map.dependencies(service));
+
+        let mut tasks = JoinSet::new();
+        for edge in edges.take(MAX_DEPENDENCIES) {
+            let local = self.local_service(&edge.target);
+            if local.is_none() || local.as_ref() != own {
+                upstreams.local.extend(local);
+                tasks.spawn(Arc::clone(self).examine(edge.address, edge.target));
+            }
+        }
+        upstreams.indirect = tasks.join_all().await.concat();
+        upstreams.local.extend(direct);
     }
 
     /// Returns what is wrong with one dependency.

@@ -30,6 +30,7 @@ fn status<'a>(incident: &'a Incident, activity: &'a Activity) -> Status<'a, Acti
         activity: Some(activity),
         doubt: None,
         is_ordinary_work: false,
+        is_unconfirmed: false,
     }
 }
 

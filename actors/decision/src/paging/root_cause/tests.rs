@@ -28,9 +28,8 @@ fn failure(n: i64, lasted: u64) -> Failure {
 
 fn unnamed(others: impl IntoIterator<Item = Upstream>) -> Upstreams {
     Upstreams {
-        working: vec![],
-        named: vec![],
         others: others.into_iter().collect(),
+        ..Upstreams::default()
     }
 }
 
@@ -159,9 +158,8 @@ fn the_address_that_was_measured_outranks_a_dependency_that_still_serves() {
     });
     let key_for = |named: Upstream| {
         let upstreams = Upstreams {
-            working: vec![],
             named: vec![named],
-            others: vec![near_limit.clone()],
+            ..unnamed([near_limit.clone()])
         };
         link_of(0, &blame, None, &upstreams).unwrap().root.key
     };
@@ -211,4 +209,29 @@ fn an_error_without_an_address_is_a_guess_while_a_replica_works() {
         let link = link_of(0, &Blame::Dependency(None), None, &upstreams).unwrap();
         assert_eq!(link.is_guess, !upstreams.working.is_empty());
     }
+}
+
+#[test]
+fn a_failure_behind_another_service_is_shared_only_as_a_guess_and_hides_no_other_fault() {
+    let behind = |lasted| Upstreams {
+        indirect: vec![Upstream::Failing(failure(1, lasted))],
+        ..Upstreams::default()
+    };
+    let link = link_of(0, &Blame::Unknown, None, &behind(8)).unwrap();
+    assert!(link.is_guess && link.root.key == "1");
+
+    // A proxy's link to its own upstream would be measured, and a window would then hold its page.
+    let own = failure(0, 5);
+    let proxy = Dependent {
+        is_proxy: true,
+        id: &own.path[0],
+        own: &own,
+        blame: &Blame::Unknown,
+        link: None,
+    };
+    assert!(proxy.find(&[], &behind(40)).unwrap().is_guess);
+
+    // It has worked for long without that service, or has a cause of its own.
+    assert_eq!(proxy.find(&[], &behind(600)), None);
+    assert_eq!(link_of(0, &Blame::Own, None, &behind(8)), None);
 }

@@ -15,6 +15,7 @@ const SETTINGS: Settings = Settings {
     deadline: Duration::from_secs(60),
     page_delay: Duration::ZERO,
     every_anomaly: false,
+    recovery_period: None,
 };
 
 /// One incident.

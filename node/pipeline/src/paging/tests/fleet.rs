@@ -79,9 +79,9 @@ fn run(nodes: &mut [Node]) {
                     at,
                     &inquiry.incident,
                     &Upstreams {
-                        working: vec![],
                         named,
                         others,
+                        ..Upstreams::default()
                     },
                 );
             }

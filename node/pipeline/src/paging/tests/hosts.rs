@@ -29,9 +29,8 @@ fn link(nodes: &mut [Node], n: usize) {
     let at = nodes[n].at();
     let failures = nodes[n - 1].pager.failures(at).into_iter();
     let upstreams = Upstreams {
-        working: vec![],
-        named: vec![],
         others: failures.map(Upstream::Failing).collect(),
+        ..Upstreams::default()
     };
     for inquiry in nodes[n].pager.inquiries(at) {
         nodes[n].pager.link(at, &inquiry.incident, &upstreams);

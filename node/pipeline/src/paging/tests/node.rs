@@ -20,6 +20,7 @@ const SETTINGS: Settings = Settings {
     deadline: Duration::from_secs(DEADLINE),
     page_delay: Duration::from_secs(8),
     every_anomaly: false,
+    recovery_period: None,
 };
 
 pub(super) struct Node {

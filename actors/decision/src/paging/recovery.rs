@@ -1,0 +1,342 @@
+//! Lets a message report a fix or a recovery only once the service works.
+//!
+//! Symptoms also end when another process opens the port, a sensor falls silent or the service is
+//! uninstalled, and a playbook verifies only what it knows. So the driver examines the service
+//! after its symptoms have ended, and its [`Verdict`] decides what is sent.
+//!
+//! | Verdict | Message |
+//! | --- | --- |
+//! | serves clients, or has worked for the recovery period | the fix or the recovery |
+//! | in doubt for [`MAX_DOUBT_PERIOD`] | the same with the doubt, and without claiming an end |
+//! | fails for [`SENSOR_LAG`] | a page, unless one is open; it stays open until the service works |
+//! | removed | an update, if it was announced; a page stays open |
+
+use super::outage::SENSOR_LAG;
+use super::tracked::Tracked;
+use super::{Message, Pager, Report, Settings};
+use hale_model::diagnosis::Verdict;
+use hale_model::{Incident, IncidentId, ServiceName, SymptomKind, Timestamp, Urgency};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A doubt holds a message for at most this long. By then, a dependent has a page of its own.
+const MAX_DOUBT_PERIOD: Duration = Duration::from_secs(90);
+/// A service that still fails after this time is no longer examined.
+const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(24 * 3600);
+/// The limits of the time between two examinations, which grows with the wait.
+const MIN_EXAMINATION_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_EXAMINATION_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval is the time since the symptoms ended, divided by this.
+const BACKOFF_DIVISOR: u32 = 15;
+/// Limit on the dependents that an incident remembers.
+const MAX_DEPENDENTS: usize = 64;
+
+/// A service for which the driver must obtain a verdict. It ends in [`super::Event::Examined`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Examination {
+    /// The incident.
+    pub incident: IncidentId,
+    /// Its service.
+    pub service: ServiceName,
+    /// Only the clients after this time show a recovery.
+    pub since: Timestamp,
+}
+
+/// The wait for a service to work.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Recovery {
+    began_at: Timestamp,
+    /// When the symptoms ended, or the service last failed since.
+    failed_at: Timestamp,
+    /// Since when every verdict has been a failure.
+    failing_since: Option<Timestamp>,
+    result: Option<Conclusion>,
+    /// The driver has been told that the end of the incident was no recovery.
+    is_disproved: bool,
+    /// A restart of the node makes it obsolete.
+    #[serde(skip)]
+    verdict: Option<Verdict>,
+    #[serde(skip)]
+    examine_at: Option<Timestamp>,
+    /// A local service that failed with this one, and still does.
+    #[serde(skip)]
+    failing_dependent: Option<ServiceName>,
+    /// Another incident has shown that the service fails. That one pages, and has its own recovery.
+    has_successor: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Conclusion {
+    Works,
+    /// It may work, so its alert closes.
+    Doubtful(String),
+    /// It does not work and is no longer examined, so its page stays open.
+    Removed(String),
+}
+
+impl Recovery {
+    fn new(now: Timestamp) -> Self {
+        Self {
+            began_at: now,
+            failed_at: now,
+            failing_since: None,
+            result: None,
+            is_disproved: false,
+            verdict: None,
+            examine_at: None,
+            failing_dependent: None,
+            has_successor: false,
+        }
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.result.is_some()
+    }
+
+    pub(super) fn record(&mut self, now: Timestamp, verdict: Verdict) {
+        let fails = matches!(verdict, Verdict::Fails(_));
+        self.failing_since = fails.then(|| self.failing_since.unwrap_or(now));
+        if fails {
+            self.failed_at = now;
+        }
+
+        let interval = now.since(self.began_at) / BACKOFF_DIVISOR;
+        let interval = interval.clamp(MIN_EXAMINATION_INTERVAL, MAX_EXAMINATION_INTERVAL);
+        self.examine_at = Some(now.plus(interval));
+        self.verdict = Some(verdict);
+    }
+
+    /// Returns the end of the wait, if it has come.
+    fn conclusion(&self, now: Timestamp, period: Duration) -> Option<Conclusion> {
+        let lasted = now.since(self.failed_at);
+        let doubt = match (self.verdict.as_ref()?, &self.failing_dependent) {
+            (Verdict::Removed(why), _) => return Some(Conclusion::Removed(why.clone())),
+            (Verdict::Fails(why), _) => {
+                let is_futile = now.since(self.began_at) >= MAX_FAILURE_PERIOD;
+                return is_futile.then(|| Conclusion::Removed(why.clone()));
+            }
+            (Verdict::Doubtful(why), _) => why.clone(),
+            (_, Some(dependent)) => format!("{dependent}, which failed with it, still fails"),
+            (Verdict::Serves, None) => return Some(Conclusion::Works),
+            (Verdict::Works, None) => return (lasted >= period).then_some(Conclusion::Works),
+        };
+        (lasted >= MAX_DOUBT_PERIOD).then_some(Conclusion::Doubtful(doubt))
+    }
+
+    /// Returns how the service fails, once the sensors have had time to report that.
+    fn lasting_failure(&self, now: Timestamp) -> Option<String> {
+        let Verdict::Fails(why) = self.verdict.as_ref()? else {
+            return None;
+        };
+        (now.since(self.failing_since?) >= SENSOR_LAG).then(|| why.clone())
+    }
+}
+
+impl<M: Clone> Pager<M> {
+    /// Returns the examinations that are due. One without a result is repeated after a while.
+    pub fn take_examinations(&mut self, now: Timestamp) -> Vec<Examination> {
+        let timeout = now.plus(MAX_EXAMINATION_INTERVAL);
+        let due = self.incidents.values_mut().filter_map(|tracked| {
+            let recovery = tracked.recovery.as_mut().filter(|r| !r.is_settled())?;
+            // The clock may have been set back.
+            if (recovery.examine_at).is_some_and(|at| now < at && at <= timeout) {
+                return None;
+            }
+
+            recovery.examine_at = Some(timeout);
+            Some(Examination {
+                incident: tracked.incident.id.clone(),
+                service: tracked.incident.service.clone()?,
+                since: recovery.failed_at,
+            })
+        });
+        due.collect()
+    }
+
+    /// Returns, once each, the ended incidents whose service was not seen to work, with the reason.
+    pub fn take_disproved(&mut self, now: Timestamp) -> Vec<(Incident, String)> {
+        let ended = self.incidents.values_mut().filter(|t| t.ending.is_some());
+        let disproved = ended.filter_map(|tracked| {
+            let recovery = tracked.recovery.as_mut().filter(|r| !r.is_disproved)?;
+            let why = match &recovery.result {
+                Some(Conclusion::Works) => return None,
+                Some(Conclusion::Doubtful(why) | Conclusion::Removed(why)) => why.clone(),
+                None => recovery.lasting_failure(now)?,
+            };
+            recovery.is_disproved = true;
+            Some((tracked.incident.clone(), why))
+        });
+        disproved.collect()
+    }
+
+    /// Tells each recovery of the outages that last on this host.
+    pub(super) fn relate_recoveries(&mut self) {
+        let failing = self.incidents.values().filter(|t| t.outage.is_lasting());
+        let failing = Vec::from_iter(failing.map(|tracked| {
+            let roots = tracked.grouping.link.iter().flat_map(|link| &link.path);
+            let incident = &tracked.incident;
+            let roots = Vec::from_iter(roots.cloned());
+            (incident.id.clone(), incident.service.clone(), roots)
+        }));
+
+        // A link ends with the outage of its root, so the root has to remember it.
+        for (dependent, _, roots) in &failing {
+            for root in roots {
+                if let Some(root) = self.incidents.get_mut(root)
+                    && root.dependents.len() < MAX_DEPENDENTS
+                {
+                    root.dependents.insert(dependent.clone());
+                }
+            }
+        }
+
+        for tracked in self.incidents.values_mut() {
+            if let Some(recovery) = &mut tracked.recovery {
+                let own = &tracked.incident.service;
+                recovery.has_successor |= failing.iter().any(|(_, service, _)| service == own);
+                recovery.failing_dependent = failing
+                    .iter()
+                    .filter(|(id, ..)| tracked.dependents.contains(id))
+                    .find_map(|(_, service, _)| service.clone());
+            }
+        }
+    }
+}
+
+impl<M: Clone> Tracked<M> {
+    /// Returns whether its outage or its run has ended, and the service has yet to be seen to work.
+    pub(super) fn awaits_verdict(&self) -> bool {
+        use SymptomKind::{Check, Down, Requests};
+        if let Some(recovery) = &self.recovery {
+            return !recovery.is_settled();
+        }
+
+        let mut harm = (self.incident.symptoms.iter()).filter(|s| s.is_measured_harm());
+        let had_outage = harm.any(|s| matches!(s.kind, Down | Check | Requests));
+        // An incident that was closed in doubt claims no recovery.
+        let is_in_doubt = self.ending.iter().any(|ending| ending.doubt.is_some());
+        self.incident.service.is_some()
+            && !self.outage.is_lasting()
+            && (self.fix.is_some() || had_outage && !is_in_doubt)
+    }
+
+    /// Returns why its end is no measured recovery, if it is not.
+    pub(super) fn doubt(&self) -> Option<&str> {
+        let of_verdict = match self.recovery.as_ref().and_then(|r| r.result.as_ref()) {
+            Some(Conclusion::Doubtful(why) | Conclusion::Removed(why)) => Some(why.as_str()),
+            Some(Conclusion::Works) | None => None,
+        };
+        of_verdict.or_else(|| self.ending.as_ref()?.doubt.as_deref())
+    }
+
+    /// Returns how its service was removed, if it was.
+    pub(super) fn removal(&self) -> Option<&str> {
+        match self.recovery.as_ref()?.result.as_ref()? {
+            Conclusion::Removed(why) => Some(why),
+            Conclusion::Works | Conclusion::Doubtful(_) => None,
+        }
+    }
+
+    /// Returns the messages about its fix and its end that are due.
+    pub(super) fn conclude(
+        &mut self,
+        now: Timestamp,
+        settings: &Settings,
+        is_held: bool,
+    ) -> Vec<Message<M>> {
+        if self.outage.is_lasting() {
+            let has_returned = self.recovery.take().is_some();
+            let fix = has_returned.then(|| self.announce_doubtful_fix("the fault has returned"));
+            return Vec::from_iter(fix.flatten());
+        }
+
+        if self.awaits_verdict() {
+            let recovery = self.recovery.get_or_insert_with(|| Recovery::new(now));
+            // The clock may have been set back.
+            recovery.failed_at = recovery.failed_at.min(now);
+            recovery.result = match settings.recovery_period {
+                Some(period) => recovery.conclusion(now, period),
+                None => Some(Conclusion::Works),
+            };
+            if !recovery.is_settled() {
+                return self.await_verdict(now, settings, is_held);
+            }
+        }
+
+        let mut messages = vec![];
+        match self.recovery.as_ref().and_then(|r| r.result.clone()) {
+            None | Some(Conclusion::Works) => {
+                messages.extend(self.announce_fix());
+                messages.extend(self.close(now, settings, is_held));
+            }
+            Some(Conclusion::Doubtful(why)) => {
+                messages.extend(self.announce_doubtful_fix(&why));
+                if let Some(mut closing) = self.close(now, settings, is_held) {
+                    closing.doubt.get_or_insert(why);
+                    messages.push(closing);
+                }
+            }
+            Some(Conclusion::Removed(why)) => {
+                messages.extend(self.announce_doubtful_fix(&why));
+                if let Some(ending) = &mut self.ending {
+                    ending.doubt = Some(why);
+                    messages.extend(self.close(now, settings, is_held));
+                }
+            }
+        }
+        messages
+    }
+
+    /// Returns the messages that must not wait for the service to work.
+    fn await_verdict(
+        &mut self,
+        now: Timestamp,
+        settings: &Settings,
+        is_held: bool,
+    ) -> Vec<Message<M>> {
+        let mut messages = vec![];
+        if self.ending.iter().any(|ending| ending.hides_harm) {
+            messages.extend(self.close(now, settings, is_held));
+        }
+
+        let Some(recovery) = &self.recovery else {
+            return messages;
+        };
+        let Some(why) = recovery.lasting_failure(now) else {
+            return messages;
+        };
+        let is_reported = recovery.has_successor || self.is_paged();
+        messages.extend(self.announce_doubtful_fix(&why));
+
+        // No sensor reports this outage, so no other rule would page for it.
+        if !is_reported && !is_held && !self.is_running {
+            self.grouping.is_independent = true;
+            messages.push(Message {
+                is_due: true,
+                doubt: Some(why),
+                ..self.announce(Urgency::Page, None)
+            });
+        }
+        messages
+    }
+
+    /// Announces a successful run that another has followed before its confirmation.
+    pub(super) fn announce_earlier_fix(&mut self) -> Option<Message<M>> {
+        let fix = self.earlier_fix.take()?;
+        Some(self.doubtful_fix(fix, "another run has followed"))
+    }
+
+    fn announce_doubtful_fix(&mut self, doubt: &str) -> Option<Message<M>> {
+        let fix = self.fix.take()?;
+        Some(self.doubtful_fix(fix, doubt))
+    }
+
+    /// Describes a successful run without closing the alert, because every change must be told.
+    fn doubtful_fix(&self, fix: Report<M>, doubt: &str) -> Message<M> {
+        Message {
+            doubt: Some(doubt.to_owned()),
+            ..self.message(fix.kind, Some(fix.content))
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Examines the services whose symptoms have ended, before a message says that they work.
+
+use crate::{Context, timeline};
+use hale_decision::paging::Event;
+use hale_model::diagnosis::Verdict;
+use hale_model::sync::lock;
+use hale_model::{Incident, ServiceName, Timestamp};
+use hale_support::now;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a service must work without clients before it has recovered.
+const MAX_RECOVERY_PERIOD: Duration = Duration::from_secs(30);
+/// A node that reads its sensors more often waits for only this many collection cycles.
+const RECOVERY_CYCLES: u32 = 2;
+
+impl Context {
+    pub(crate) fn recovery_period(&self) -> Duration {
+        let interval = self.deps.config.current().telemetry.interval.0;
+        interval
+            .saturating_mul(RECOVERY_CYCLES)
+            .min(MAX_RECOVERY_PERIOD)
+    }
+
+    /// Remembers whether an incident's service is watched. One that only an outside alert or a
+    /// trace names never is, and so cannot have been removed.
+    pub(crate) fn note_watched(&self, incident: &Incident) {
+        let tracked = self.paging.select(|incident| incident.service.clone());
+        let mut watched = lock(&self.paging.watched);
+        watched.retain(|service| tracked.contains(service));
+        watched.extend(incident.service.clone().filter(|s| self.is_watched(s)));
+    }
+
+    /// Starts the examinations that are due without waiting for them, and corrects the timelines
+    /// that earlier ones have disproved.
+    pub(super) fn examine_recoveries(self: &Arc<Self>) {
+        let disproved = lock(&self.paging.pager).take_disproved(now());
+        for (mut incident, why) in disproved {
+            incident.updated_at = now();
+            self.publish(timeline::closed(&incident, &why));
+        }
+
+        let due = lock(&self.paging.pager).take_examinations(now());
+        for examination in due {
+            let this = Arc::clone(self);
+            tokio::spawn(async move {
+                let verdict = this.verdict(&examination.service, examination.since);
+                let event = Event::Examined(Box::pin(verdict).await);
+                this.paging.on(&examination.incident, event);
+            });
+        }
+    }
+
+    /// Returns whether a service works. Only the clients after `since` count as served.
+    pub(crate) async fn verdict(&self, service: &ServiceName, since: Timestamp) -> Verdict {
+        let was_watched = lock(&self.paging.watched).contains(service);
+        if was_watched && !self.is_watched(service) {
+            let why = format!("{service} was removed, disabled or is no longer watched");
+            return Verdict::Removed(why);
+        }
+
+        let facts = self.known_good.facts(service);
+        Box::pin(hale_host::verdict::of(&facts, now().since(since))).await
+    }
+
+    fn is_watched(&self, service: &ServiceName) -> bool {
+        let config = self.deps.config.current();
+        config.executor.services.contains_key(service)
+    }
+}
