@@ -9,10 +9,14 @@ use crate::health::{Attempt, Probe};
 use serde::Serialize;
 use std::time::Duration;
 
-const PROPERTIES: &str = "Id,ActiveState,Type,InactiveEnterTimestampMonotonic";
+const PROPERTIES: &str = "Id,ActiveState,Type,InactiveEnterTimestampMonotonic,TriggeredBy,\
+    Restart,ExecMainCode,ExecMainStatus,ExecMainStartTimestampMonotonic,\
+    ExecMainExitTimestampMonotonic,ActiveExitTimestampMonotonic";
 /// The relations without which a unit cannot start.
-const REQUIRED: [&str; 4] = ["Requires", "Requisite", "BindsTo", "TriggeredBy"];
+const REQUIRED: [&str; 3] = ["Requires", "Requisite", "BindsTo"];
 const MAX_UNITS: usize = 32;
+/// A program that has run for longer before it exited may have been a server.
+const MAX_JOB_MICROSECONDS: u64 = 60_000_000;
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the service relies on: the services, sockets and mounts that its unit requires, wants or
@@ -63,11 +67,20 @@ async fn units(facts: &Facts) -> Result<Vec<Dependency>, ReadError> {
     names.sort_unstable();
     names.dedup();
     names.truncate(MAX_UNITS);
-    let shown = unit::show(&names, PROPERTIES).await?;
-    Ok(shown
-        .iter()
-        .filter_map(|other| of_unit(other, own))
-        .collect())
+
+    let mut all = vec![];
+    for other in unit::show(&names, PROPERTIES).await? {
+        let Some(mut dependency) = of_unit(&other, own) else {
+            continue;
+        };
+        // A service that has exited for lack of work returns with its next client.
+        if other.get("ActiveState") == "inactive" {
+            let sockets = unit::sockets_of(&other).await?;
+            dependency.is_up = sockets.iter().any(|socket| socket.is_listening);
+        }
+        all.push(dependency);
+    }
+    Ok(all)
 }
 
 fn is_required(name: &str, own: &Unit) -> bool {
@@ -75,9 +88,11 @@ fn is_required(name: &str, own: &Unit) -> bool {
     required.any(|other| other == name)
 }
 
-/// Excludes targets, slices and the parts of systemd that every unit starts after.
+/// Excludes targets, slices, the parts of systemd that every unit starts after, and the service's own
+/// sockets.
 fn is_relevant(name: &str, own: &Unit) -> bool {
     match name.rsplit('.').next() {
+        _ if own.triggered_by.iter().any(|trigger| trigger == name) => false,
         Some("service") => !name.starts_with("systemd-"),
         Some("socket" | "mount") => name != "-.mount" && is_required(name, own),
         _ => false,
@@ -89,12 +104,33 @@ fn of_unit(other: &Properties, own: &Unit) -> Option<Dependency> {
     let is_up = matches!(state, "active" | "reloading");
     let blocks_start = state == "failed" && is_required(other.id(), own);
     let has_run = other.number("InactiveEnterTimestampMonotonic") > Some(0);
-    let is_daemon = other.get("Type") != "oneshot";
+    let is_job = !is_required(other.id(), own) && has_done_its_work(other);
+    let is_daemon = other.get("Type") != "oneshot" && !is_job;
     (blocks_start || is_daemon && (is_up || has_run)).then(|| Dependency {
         name: other.id().to_owned(),
         is_up,
         blocks_start,
     })
+}
+
+/// Returns whether a unit has exited without an error soon after its start, and without being asked
+/// to. A script that prepares something at boot does so, whatever its `Type`.
+fn has_done_its_work(unit: &Properties) -> bool {
+    const EXITED: &str = "1";
+    let at = |event: &str| {
+        unit.number(&format!("{event}TimestampMonotonic"))
+            .unwrap_or(0)
+    };
+    let exited_at = at("ExecMainExit");
+
+    // A stop that was requested begins before the process exits.
+    unit.get("ActiveState") == "inactive"
+        && matches!(unit.get("Type"), "simple" | "exec")
+        && unit.get("Restart") == "no"
+        && unit.get("ExecMainCode") == EXITED
+        && unit.get("ExecMainStatus") == "0"
+        && exited_at <= at("ActiveExit")
+        && exited_at.saturating_sub(at("ExecMainStart")) < MAX_JOB_MICROSECONDS
 }
 
 async fn upstream(facts: &Facts) -> Option<Dependency> {
@@ -120,6 +156,20 @@ async fn upstream(facts: &Facts) -> Option<Dependency> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_script_that_has_finished_is_no_dependency_but_a_stopped_server_is() {
+        for (exited_s, deactivated_s, counts) in [(9, 9, false), (9, 8, true), (900, 900, true)] {
+            let shown = format!(
+                "Id=a.service\nActiveState=inactive\nType=exec\nRestart=no\nExecMainCode=1\n\
+                 ExecMainStatus=0\nInactiveEnterTimestampMonotonic={exited_s}000000\n\
+                 ExecMainExitTimestampMonotonic={exited_s}000000\n\
+                 ActiveExitTimestampMonotonic={deactivated_s}000000\n"
+            );
+            let found = of_unit(&Properties::parse(&shown), &Unit::default());
+            assert_eq!(found.is_some(), counts, "{exited_s} {deactivated_s}");
+        }
+    }
 
     #[test]
     fn a_daemon_that_has_run_counts_and_a_job_only_if_it_blocks_the_start() {

@@ -28,6 +28,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::UnixStream;
 
 /// Where a service accepts clients.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -184,7 +185,13 @@ impl Exchange {
             Address::Tcp(address) | Address::Udp(address) => {
                 return Ok(Box::new(tcp::connect(*address).await?));
             }
-            Address::Unix(socket) => path::connect(socket).await?,
+            Address::Unix(socket) => path::resolve(socket, path::Last::Follow)?,
+        };
+
+        // A server may trust root more than the account that has placed a link to its socket.
+        let socket = match socket.may_be_passed_on() {
+            true => UnixStream::connect(socket.pinned_path(path::Access::Connect)?).await?,
+            false => return Err(wrong("its path leads to another account's socket")),
         };
 
         // The path may lead to another program by now. systemd listens on behalf of a service.

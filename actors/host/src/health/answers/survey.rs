@@ -97,7 +97,7 @@ impl Survey {
         let mut processes = proc::existing(&pids)?;
         processes.retain(|p| p.is_running() && p.pid != 1 && p.name != "hale");
         processes.sort_by_key(|process| (process.started_ticks, process.pid));
-        processes.truncate(MAX_PROCESSES);
+        let processes = likely_listeners(processes);
 
         let open = |process: &Process| proc::of(process.pid).first_descriptors(MAX_DESCRIPTORS);
         let descriptors = processes.iter().flat_map(open).flatten();
@@ -218,6 +218,16 @@ impl Survey {
     }
 }
 
+/// Returns the oldest processes, and the newest of those whose parent is not in the service. With
+/// `KillMode=process`, the children of an earlier main process are older than the one that listens.
+fn likely_listeners(mut by_age: Vec<Process>) -> Vec<Process> {
+    let pids = BTreeSet::from_iter(by_age.iter().map(|process| process.pid));
+    let later = by_age.split_off(by_age.len().min(MAX_PROCESSES));
+    let leaders = later.into_iter().filter(|p| !pids.contains(&p.parent));
+    by_age.extend(leaders.rev().take(MAX_PROCESSES));
+    by_age
+}
+
 fn context(open: &BTreeMap<Address, Approach>, processes: &[Process]) -> Context {
     let web = open.iter().filter_map(|found| match found {
         (_, Approach::Ask(question)) if question.protocol != Protocol::Http => None,
@@ -292,5 +302,27 @@ impl Survey {
             is_on_demand: false,
             context: Arc::default(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_main_process_is_found_behind_the_children_of_the_old_one() {
+        let process = |pid, parent| Process {
+            pid,
+            parent,
+            ..Process::default()
+        };
+        let orphans = (100..200).map(|pid| process(pid, 1));
+        let workers = (301..400).map(|pid| process(pid, 300));
+        let all = orphans.chain([process(300, 1)]).chain(workers);
+
+        let found = likely_listeners(all.collect());
+        assert_eq!(found.len(), 2 * MAX_PROCESSES);
+        assert_eq!(found[0].pid, 100);
+        assert!(found.iter().any(|process| process.pid == 300));
     }
 }

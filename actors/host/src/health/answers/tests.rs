@@ -135,7 +135,8 @@ async fn a_deploy_may_change_the_page_but_not_break_it() {
             WRONG,
         ),
         ("HTTP/1.1 200 OK\r\n\r\n<?php require 'app';", WRONG),
-        ("HTTP/1.1 503 X\r\n\r\n", erroring),
+        ("HTTP/1.1 500 X\r\n\r\n", erroring),
+        ("HTTP/1.1 503 X\r\n\r\n", WRONG),
         ("HTTP/1.1 404 X\r\n\r\n", missing),
         ("HTTP/1.1 401 X\r\n\r\n", None),
     ] {

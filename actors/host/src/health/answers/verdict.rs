@@ -58,8 +58,11 @@ impl Service {
                 failure.kind,
                 FailureKind::CertificateExpired | FailureKind::PortTaken | FailureKind::Rejected
             );
-        let serves_others = serves_clients && failure.status.is_some() || !self.fails_everywhere();
-        if !keeps_kind && (survey.is_store || serves_others) {
+        // After a timeout, the service's traffic is measured again before any restart.
+        let serves_others =
+            serves_clients && failure.kind != FailureKind::Timeout || !self.fails_everywhere();
+        let may_be_maintenance = failure.status == Some(503);
+        if !keeps_kind && (survey.is_store || serves_others || may_be_maintenance) {
             failure.kind = FailureKind::WrongAnswer;
         }
         Some(failure)

@@ -166,7 +166,18 @@ impl Visit {
             .as_ref()
             .is_ok_and(|answer| answer.client_error().is_some());
         let is_site = self.is_site && (!is_refused || is_configured(&question.name).await);
-        let judged = result.map_err(|failure| (Severity::Fault, failure));
+
+        // A web server may drop the requests for a site that has been removed on purpose.
+        let is_dropped = result.as_ref().is_err_and(|failure| {
+            use FailureKind::{Handshake, NotHttp, Reset};
+            question.protocol == Protocol::Http
+                && matches!(failure.kind, Handshake | NotHttp | Reset)
+        });
+        let severity = match is_dropped && !is_configured(&question.name).await {
+            true => Severity::Deviation,
+            false => Severity::Fault,
+        };
+        let judged = result.map_err(|failure| (severity, failure));
         let judged = judged.and_then(|answer| match answer.compare(&usual, is_site) {
             Some(difference) if !answer.turns_away() => Err(difference),
             // One slow page must not end the regular probes.

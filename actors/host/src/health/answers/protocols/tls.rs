@@ -24,6 +24,8 @@ pub(super) async fn handshake(
 
     let stream = Box::pin(connector.connect(server, stream)).await;
     let stream = stream.map_err(|error| match cause(&error) {
+        // rustls calls such a message corrupt, which a guard would take for damaged data.
+        Some(Error::InvalidMessage(_)) => failure("it does not answer in TLS"),
         Some(cause) => failure(&cause.to_string()),
         // A container's port also does this until its server listens.
         None => Failure {
