@@ -82,10 +82,10 @@ class Lab(contextlib.ExitStack):
         self.db.run(set_up)
         return self.db
 
-    def start_node_with_webhook(self):
-        """Starts the node of a single host, with a signed webhook as its whole configuration."""
+    def start_node_with_webhook(self, config=""):
+        """Starts the node of a single host, with only a signed webhook and `config`."""
         self._start_receivers()
-        self._install_node(self.db, self.receivers.webhook_config())
+        self._install_node(self.db, self.receivers.webhook_config() + config)
         self._start_node(self.db)
 
     def _start_receivers(self):
@@ -226,6 +226,8 @@ class Lab(contextlib.ExitStack):
             say(host.name, host.attempt("journalctl --unit hale --lines 20 --output cat").stdout)
         for host in hosts[:1]:
             say("incidents", host.attempt("hale incidents --state all --verbose 2>&1").stdout)
+            open_ids = "hale incidents | grep --only-matching '^inc_[0-9a-z_]*' | head --lines 4"
+            say("why", host.attempt(f"{open_ids} | xargs -n 1 hale why --verbose").stdout)
 
     def stay(self):
         """Keeps the hosts until the run is interrupted."""

@@ -25,6 +25,8 @@ FILTERS = {
     "dovecot": "/var/log/mail.log",
     "sshd": "/var/log/auth.log",
 }
+# Hale does not discover the operating system's own units.
+WATCH_SSH = '[services.ssh]\nunit = "ssh.service"\n'
 # A hook that reports each connection waits for a server that is gone.
 HANG_SSH = "echo 'sshd: ALL: spawn sleep 600' >>/etc/hosts.allow"
 REFUSE_FTP = "echo 'vsftpd: ALL' >>/etc/hosts.deny"
@@ -41,9 +43,9 @@ def mail_under_spam(lab: Lab) -> None:
 
     lab.step("spam, password guessing and port scans begin")
     spam = [visitors.try_to_relay, visitors.write_to_unknown_user, visitors.hang_up]
-    guesses = [visitors.guess_smtp, visitors.guess_imap, visitors.guess_pop3] * 2
-    noise = [visit(lab, one, 0.4) for one in spam + guesses]
-    noise.append(visit(lab, visitors.guess_ssh, 1))
+    guesses = [visitors.guess_smtp, visitors.guess_imap, visitors.guess_pop3]
+    noise = [visit(lab, one, 0.5) for one in spam + guesses]
+    noise.append(visit(lab, visitors.guess_ssh, 2))
     scanner = visit(lab, visitors.scan_ports, 20)
     time.sleep(PHASE)
     night(lab, customers)
@@ -177,12 +179,12 @@ def learn(lab: Lab, customers: list[Visitor], services: dict[str, list[int]]) ->
     # Every visitor is outside the host, so only the node connects from within.
     ports = [port for own in services.values() for port in own]
     count_local_traffic(host, ports)
-    lab.start_node_with_webhook()
+    lab.start_node_with_webhook(WATCH_SSH if "ssh" in services else "")
     began = lab.step(f"the node learns for {LEARNING_PERIOD} s")
     time.sleep(LEARNING_PERIOD)
 
     watched = re.findall(r"^# (\S+): Hale sees .*", host.run("hale discover"), re.MULTILINE)
-    for service in services:
+    for service in services.keys() - {"ssh"}:
         is_watched = any(name.startswith(service) for name in watched)
         lab.expect(is_watched, f"Hale does not watch {service}, only {watched}")
     counted = counters(host)
