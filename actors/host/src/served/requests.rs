@@ -5,7 +5,7 @@ mod changes;
 
 use super::line::{ABANDONED, Request};
 use crate::health::{Failure, FailureKind};
-use answers::{Answer, Answers};
+use answers::Answers;
 use changes::Changes;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -223,12 +223,6 @@ impl Requests {
         let answer = route.answers.take(&request, is_past, now);
         if !is_past {
             self.changes.record(answer, weight, now);
-        }
-
-        // An answer that has displaced the usual ones must not vouch for the service.
-        if status < 400 && matches!(answer, Answer::Changed(_)) && self.changes.is_in_doubt(now) {
-            self.outcomes[0] -= weight;
-            self.outcomes[1] += weight;
         }
 
         let counts = &mut self.current;

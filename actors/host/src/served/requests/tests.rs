@@ -278,20 +278,6 @@ fn clients_that_wait_in_vain_are_a_fault_if_the_log_has_durations() {
 }
 
 #[test]
-fn a_stub_counts_as_served_only_while_other_routes_work() {
-    for (stubs, is_served) in [(5, false), (2, true)] {
-        let change = |_, all: &mut Vec<Request>| {
-            all[..stubs].iter_mut().for_each(|r| r.bytes = Some(400));
-        };
-        play(2, false, 300, change, |second, requests, _| {
-            if second == 298 {
-                assert_eq!(requests.outcomes[1] < 10.0, is_served, "{stubs}");
-            }
-        });
-    }
-}
-
-#[test]
 fn a_change_that_nothing_confirms_becomes_the_norm() {
     let (_, last) = deviation(2, 2000, each(|r| r.bytes = Some(400))).unwrap();
     assert!((390..460).contains(&last), "{last}");
