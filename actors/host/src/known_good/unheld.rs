@@ -3,6 +3,7 @@
 //!
 //! They are only reported. The rows of a restore see the same files as data or as another's work.
 
+use super::snapshot::modified_at;
 use super::tree::{self, MAX_BURST_GAP, written_at};
 use super::{
     Place, Purpose, RECENT_PERIOD, Snapshot, blame, compare, layout, own_snapshot, versions,
@@ -213,11 +214,15 @@ impl Search {
 /// Returns when a plugin last got code. Its logs and caches do not count.
 fn installed_at(plugin: &Resolved) -> Option<Timestamp> {
     let is_code = |path: &Path| layout::is_code(path) || layout::has_extension(path, PLUGIN_FILES);
-    let (path, own) = (plugin.path(), plugin.metadata().ok()?);
+    let path = plugin.path();
+    let own = plugin.metadata().ok()?;
     if layout::name(&path).starts_with(['.', '_']) {
         return None;
+    } else if own.is_symlink() {
+        // An overlay file system creates a link anew when its owner changes.
+        return Some(modified_at(own));
     } else if !own.is_dir() {
-        return (own.is_symlink() || is_code(&path)).then(|| written_at(own));
+        return is_code(&path).then(|| written_at(own));
     }
 
     let entries = plugin.entries().ok()?.take(MAX_ENTRIES);
