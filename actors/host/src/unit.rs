@@ -7,6 +7,7 @@ pub mod last_run;
 pub mod managers;
 pub mod propagation;
 pub mod shutdown;
+pub mod sockets;
 pub mod start_blocker;
 pub mod state;
 pub mod upgrade;

@@ -4,9 +4,10 @@ pub(super) mod config_test;
 
 use super::{Attempt, Tried, command, systemd_unit};
 use crate::actions::ActionError::Invalid;
-use hale_host::Systemd;
 use hale_host::command::Locale;
 use hale_host::systemd::Operation;
+use hale_host::unit::sockets::{self, Socket};
+use hale_host::{Properties, Systemd};
 use hale_playbooks::steps::service::{Control, ServiceOperation, ServiceStep};
 use hale_playbooks::steps::systemd_unit::UnitOperation;
 
@@ -26,7 +27,10 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
     let systemd = Systemd::new(command::runner(&attempt.stop));
     // If systemd cannot be queried, the operation itself reports why.
     let shown = systemd
-        .show_one(&unit, "ActiveState,CanReload,TriggeredBy,Type")
+        .show_one(
+            &unit,
+            "ActiveState,CanReload,TriggeredBy,Type,RequiredBy,BoundBy,ConsistsOf",
+        )
         .await;
     let shown = shown.unwrap_or_default();
     match operation {
@@ -38,9 +42,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
         UnitOperation::Start | UnitOperation::Restart => {
             // This fails for a unit that is not loaded, which has no rate limit to clear.
             let _ = systemd.apply(Operation::ResetFailed, &unit).await;
-            if shown.get("ActiveState") != "active" {
-                start_sockets(&systemd, shown.list("TriggeredBy").collect()).await;
-            }
+            start_sockets(&systemd, &unit, &shown, operation).await;
         }
         _ => {}
     }
@@ -59,19 +61,36 @@ async fn by_command(attempt: &Attempt<'_>, argv: Vec<String>) -> Tried {
     Ok(done)
 }
 
-/// Starts the enabled sockets among a unit's triggers. A socket fails with its service when that hits
-/// the start rate limit, and systemd does not start it once the service runs.
-async fn start_sockets(systemd: &Systemd, mut triggers: Vec<&str>) {
-    triggers.retain(|unit| unit.rsplit('.').next() == Some("socket"));
-    let sockets = systemd
-        .show(&triggers, "Id,ActiveState,UnitFileState")
+/// Starts those of a unit's sockets that have failed, and the enabled ones if the unit is down. A
+/// socket fails with its service when that hits the start rate limit.
+async fn start_sockets(
+    systemd: &Systemd,
+    unit: &str,
+    shown: &Properties,
+    operation: UnitOperation,
+) {
+    let is_active = shown.get("ActiveState") == "active";
+    let all = systemd
+        .show(&sockets::names(shown), sockets::PROPERTIES)
         .await;
-    for socket in sockets.unwrap_or_default() {
-        let is_down = matches!(socket.get("ActiveState"), "inactive" | "failed");
-        if is_down && socket.get("UnitFileState") == "enabled" {
-            // The service's own start shows whether it can do without the socket.
-            let _ = systemd.apply(Operation::ResetFailed, socket.id()).await;
-            let _ = systemd.apply(Operation::Start, socket.id()).await;
+    let mut down = Vec::from_iter(all.unwrap_or_default().iter().map(Socket::of));
+    down.retain(|s| s.failure.is_some() || !is_active && s.is_enabled && !s.is_listening);
+
+    // systemd refuses to start a socket while its service runs. A stop would also end the services
+    // that require this one, and the start would not bring them back.
+    if is_active && !down.is_empty() {
+        let kinds = ["RequiredBy", "BoundBy", "ConsistsOf"];
+        let has_dependents = kinds
+            .iter()
+            .any(|kind| shown.list(kind).any(|one| one.ends_with(".service")));
+        if operation != UnitOperation::Restart || has_dependents {
+            return;
         }
+        let _ = systemd.apply(Operation::Stop, unit).await;
+    }
+    for socket in down {
+        // The service's own start shows whether it can do without the socket.
+        let _ = systemd.apply(Operation::ResetFailed, &socket.name).await;
+        let _ = systemd.apply(Operation::Start, &socket.name).await;
     }
 }

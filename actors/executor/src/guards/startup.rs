@@ -131,9 +131,15 @@ impl Guards<'_> {
             let shows_readiness = now.checks.is_some() || first.startup.is_in_transition;
             let is_ready = is_stable && shows_readiness && !now.is_failing();
             passes = if is_ready { passes + 1 } else { 0 };
-            let may_loop = now.unit.number("NRestarts") > Some(0);
+            let has_socket = !hale_host::unit::sockets::names(&now.unit).is_empty();
+            let may_loop = has_socket || now.unit.number("NRestarts") > Some(0);
             if is_ready && (!may_loop || passes >= PASSES_AFTER_RESTART) {
                 return Ok(self.recovered(subject).filter(|_| first.is_failing()));
+            }
+            // A waiting client starts the unit again at once, so it is never seen to be down.
+            let run = |unit: &Properties| unit.number("InactiveExitTimestampMonotonic");
+            if has_socket && run(&now.unit) != run(&first.unit) {
+                return Ok(None);
             }
             if now.leader != leader {
                 // A second new leader is a crash loop. The first may be a step of the start.

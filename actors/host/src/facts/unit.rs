@@ -8,6 +8,8 @@ pub(super) use history::History;
 use super::text::excerpt;
 use super::{Facts, Read, Tool, tool};
 use crate::ReadError;
+use crate::unit::intentionally_stopped::NEVER_STARTED;
+use crate::unit::sockets::{self, Socket};
 use crate::unit::{attribution, intentionally_stopped, last_run, settle_delay, start_blocker};
 use crate::{Properties, proc, systemd};
 use serde::Serialize;
@@ -19,6 +21,9 @@ const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,NRestarts,MainPID,Us
     TriggeredBy,Conflicts,ConflictedBy,Requires,Requisite,BindsTo,Wants,After,TimeoutStartUSec";
 /// `ExecMainCode` of a process that exited by itself (`CLD_EXITED` in sigaction(2)).
 const EXITED: u64 = 1;
+/// A socket starts a unit again without a pause, in which its failure could be examined. This many
+/// failures in a row therefore make a loop.
+const MIN_ACTIVATED_FAILURES: usize = 2;
 
 /// The service's systemd unit. It is absent if the service has no `unit` or the host no systemd.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -42,7 +47,8 @@ pub struct Unit {
     pub exit_status: u64,
     /// The signal that killed the main process, or 0.
     pub signal: u64,
-    /// How often systemd has restarted it automatically since it was last started on request.
+    /// How often systemd has restarted it automatically since it was last started on request. For a
+    /// unit with a socket, its last failed runs count until the current one has outlasted them.
     pub restarts: u64,
     /// The main process, or 0.
     pub main_pid: u64,
@@ -69,7 +75,7 @@ pub struct Unit {
     /// Whether its last start ended with an error, before it was ready or within 10 s.
     pub crashed_on_start: bool,
     /// Whether it has failed at least 3 times in the 2 minutes up to its last failure, and has not
-    /// run for 10 s since.
+    /// run for 10 s since. For a unit that its socket has started again, 2 failures count.
     pub is_crash_looping: bool,
     /// Whether systemd has given up because it was started too often.
     pub hit_start_limit: bool,
@@ -101,6 +107,9 @@ pub struct Unit {
     pub(super) shown: Properties,
     #[serde(skip)]
     pub(super) history: History,
+    /// The sockets that start it.
+    #[serde(skip)]
+    pub(super) sockets: Vec<Socket>,
     /// The package whose finished upgrade has left it stopped.
     #[serde(skip)]
     pub left_stopped_by: Option<String>,
@@ -110,6 +119,19 @@ impl Unit {
     /// Returns whether it is neither active nor on its way up or down.
     pub fn is_down(&self) -> bool {
         !self.is_active && !self.is_changing
+    }
+
+    /// Returns whether it has ended without an error, and the next client will start it.
+    pub fn is_idle(&self) -> bool {
+        let all_listen = self.sockets.iter().all(|socket| socket.is_listening);
+        self.active_state == "inactive" && !self.sockets.is_empty() && all_listen
+    }
+
+    /// Returns whether each waiting client starts it again, only for it to fail. Its socket stays
+    /// open meanwhile, so a check that passes shows nothing.
+    pub(crate) fn loops_behind_socket(&self) -> bool {
+        let is_young = self.uptime_seconds < last_run::STARTUP_PERIOD.as_secs();
+        self.is_crash_looping && is_young && !self.sockets.is_empty()
     }
 
     /// `now` is the time on the clock of systemd's monotonic timestamps.
@@ -158,8 +180,8 @@ impl Unit {
         }
     }
 
-    /// Adds what only matters for a unit that is down.
-    async fn examine_stop(&mut self) -> Result<(), ReadError> {
+    /// Adds what only matters for a unit that is down. One that `is_expected` need not be enabled.
+    async fn examine_stop(&mut self, is_expected: bool) -> Result<(), ReadError> {
         let (name, shown, runner) = (&self.name, &self.shown, tool::runner());
         let stopped_by = async {
             let (verbs, stem) = (
@@ -191,6 +213,7 @@ impl Unit {
         self.conflicts = conflicts?;
         let conflict = self.conflicts.first();
         let conflict = conflict.map(|other| format!("starting it would stop {other}"));
+        let reason = reason.filter(|why| !is_expected || why != NEVER_STARTED);
         self.keep_stopped_reason = reason.or(conflict);
         self.hit_start_limit |= self.history.hit_start_limit;
         Ok(())
@@ -212,15 +235,44 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
         (unit.is_active, unit.uptime_seconds) = (false, 0);
         (unit.is_failed, unit.has_lost_daemon) = (true, true);
     }
-    let is_young = unit.uptime_seconds < last_run::STARTUP_PERIOD.as_secs();
-    if unit.is_down() || is_young && unit.restarts > 0 {
+    unit.sockets = sockets_of(&unit.shown).await?;
+
+    let uptime = Duration::from_secs(unit.uptime_seconds);
+    let is_young = uptime < last_run::STARTUP_PERIOD;
+    let may_be_activated = !unit.sockets.is_empty() && uptime < history::MAX_LOOP_RUN;
+    if unit.is_down() || is_young && unit.restarts > 0 || may_be_activated {
         unit.history = History::read(&unit.name).await?;
         unit.is_crash_looping = unit.history.is_crash_looping();
     }
+
+    // systemd does not count a start by a socket as a restart. A large application may take a while
+    // to fail, so the loop lasts until a run has outlasted those before it.
+    if may_be_activated && !unit.is_down() {
+        let now = super::log::timestamp(std::time::SystemTime::now());
+        let is_unproven = is_young || uptime < unit.history.longest_recent_run();
+        let failures = if is_unproven {
+            unit.history.failures_before(now)
+        } else {
+            0
+        };
+        unit.restarts = unit.restarts.max(failures as u64);
+        unit.is_crash_looping = failures >= MIN_ACTIVATED_FAILURES
+            || unit.is_crash_looping && is_unproven && unit.restarts > 0;
+    }
+
     if unit.is_down() {
-        unit.examine_stop().await?;
+        let is_wanted = |socket: &Socket| socket.is_enabled || socket.failure.is_some();
+        let is_missed = crate::boot::absence(facts.target()).is_some();
+        let is_expected = is_missed || unit.is_idle() || unit.sockets.iter().any(is_wanted);
+        unit.examine_stop(is_expected).await?;
     }
     Ok(Some(unit))
+}
+
+/// Returns the sockets that start a unit.
+pub(super) async fn sockets_of(unit: &Properties) -> Result<Vec<Socket>, ReadError> {
+    let shown = show(&sockets::names(unit), sockets::PROPERTIES).await?;
+    Ok(shown.iter().map(Socket::of).collect())
 }
 
 async fn show_own(name: &str) -> Result<Properties, ReadError> {

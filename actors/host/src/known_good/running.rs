@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 const PROPERTIES: &str = "Id,LoadState,ActiveState,MainPID,ControlGroup,NRestarts,NeedDaemonReload,\
-    CanReload,ReloadResult,StateChangeTimestampMonotonic,ActiveEnterTimestampMonotonic,\
+    TriggeredBy,CanReload,ReloadResult,StateChangeTimestampMonotonic,ActiveEnterTimestampMonotonic,\
     InactiveExitTimestampMonotonic,ExecMainStartTimestampMonotonic,FragmentPath,DropInPaths,\
     EnvironmentFiles,Environment,ExecStart,WorkingDirectory,PIDFile,ReadWritePaths,RequiresMountsFor,\
     StateDirectory,LogsDirectory,CacheDirectory,RuntimeDirectory,ConfigurationDirectory";

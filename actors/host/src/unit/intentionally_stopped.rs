@@ -8,6 +8,8 @@ use std::time::{Duration, SystemTime};
 
 /// The unit properties that [`reason`] reads.
 pub const PROPERTIES: &str = "UnitFileState,ActiveEnterTimestampMonotonic,FragmentPath,DropInPaths";
+/// The reason for a unit that may only be waiting for a socket, or that no one has enabled.
+pub(crate) const NEVER_STARTED: &str = "it is disabled and has not been started since boot";
 /// The directory in which symbolic links enable units.
 const UNIT_LINK_DIR: &str = "/etc/systemd/system";
 /// Disabling a unit up to this long before stopping it, or any time after, is one operation.
@@ -19,9 +21,7 @@ pub async fn reason(unit: &str, shown: &Properties, runner: &Runner) -> Option<S
     match shown.get("UnitFileState") {
         "masked" | "masked-runtime" => return Some("it is masked".into()),
         "disabled" => match last_transition_of(unit, runner).await {
-            Transition::Nothing if !has_run => {
-                return Some("it is disabled and has not been started since boot".into());
-            }
+            Transition::Nothing if !has_run => return Some(NEVER_STARTED.into()),
             Transition::Stopped(at) if was_enabled_changed_since(Path::new(UNIT_LINK_DIR), at) => {
                 return Some("it was stopped and disabled".into());
             }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// Time limit for scanning processes. The units found until then are returned.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A systemd service that has processes.
+/// A systemd service that has processes, or a socket that listens for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunningUnit {
     /// Its name: `redis-server.service`.
@@ -60,6 +60,16 @@ pub fn running_units() -> Vec<RunningUnit> {
                 unit.listens.extend(listening.get(&inode));
                 unit.sockets.extend(sockets.get(&inode).cloned());
             }
+        }
+    }
+
+    // A service that waits for its first client already has the addresses of its sockets.
+    for socket in hale_host::unit::sockets::all().unwrap_or_default() {
+        if let Some(name) = socket.service.filter(|_| socket.is_listening) {
+            let unit = units.entry(name.clone()).or_default();
+            unit.name = name;
+            unit.listens.extend(socket.addresses);
+            unit.sockets.extend(socket.paths);
         }
     }
     units.into_values().collect()

@@ -67,7 +67,11 @@ impl Services {
 
     /// Returns the service of a systemd unit.
     pub fn of_unit(&self, unit: &str) -> Option<&ServiceName> {
-        self.units.get(unit)
+        let namesake = || {
+            self.units
+                .get(&format!("{}.service", unit.strip_suffix(".socket")?))
+        };
+        self.units.get(unit).or_else(namesake)
     }
 
     /// Returns the service of a container.

@@ -11,6 +11,8 @@ const MAX_ENTRIES: usize = 60;
 /// A unit that fails this often within [`LOOP_PERIOD`] is in a crash loop.
 const MIN_LOOP_FAILURES: usize = 3;
 const LOOP_PERIOD: Duration = Duration::from_secs(120);
+/// Longer runs cannot fail that often.
+pub(super) const MAX_LOOP_RUN: Duration = Duration::from_secs(60);
 
 /// How a unit's latest runs ended.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -86,11 +88,23 @@ impl History {
     }
 
     pub(super) fn is_crash_looping(&self) -> bool {
-        let Some((last, _)) = self.ends.last() else {
-            return false;
-        };
-        let is_part = |(at, failed): &&(Timestamp, bool)| *failed && last.since(*at) < LOOP_PERIOD;
-        self.ends.iter().rev().take_while(is_part).count() >= MIN_LOOP_FAILURES
+        let last = self.ends.last();
+        last.is_some_and(|(at, _)| self.failures_before(*at) >= MIN_LOOP_FAILURES)
+    }
+
+    /// Returns the longest time between 2 of the last ends.
+    pub(super) fn longest_recent_run(&self) -> Duration {
+        let pairs = self.ends.windows(2).rev().take(MIN_LOOP_FAILURES);
+        let runs = pairs.map(|pair| pair[1].0.since(pair[0].0));
+        runs.filter(|run| *run < MAX_LOOP_RUN)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Returns how many of the latest runs have failed in a row, within [`LOOP_PERIOD`] before a time.
+    pub(super) fn failures_before(&self, end: Timestamp) -> usize {
+        let is_part = |(at, failed): &&(Timestamp, bool)| *failed && end.since(*at) < LOOP_PERIOD;
+        self.ends.iter().rev().take_while(is_part).count()
     }
 }
 
@@ -133,6 +147,7 @@ mod tests {
         let failures = |at: [i64; 3]| history(&at.map(|second| (second, FAILED, None)));
         assert!(failures([500, 510, 520]).is_crash_looping());
         assert!(!failures([100, 510, 520]).is_crash_looping());
+        assert_eq!(failures([100, 510, 535]).longest_recent_run().as_secs(), 25);
     }
 
     /// See `src/core/job.c` at <https://github.com/redhat-plumbers/systemd-rhel8>.

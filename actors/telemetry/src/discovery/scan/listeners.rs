@@ -6,6 +6,7 @@ use crate::discovery::applications::{Application, FIRST_EPHEMERAL_PORT};
 use crate::discovery::running;
 use crate::discovery::servers::Kind;
 use hale_host::proc::{self, Descriptor, net};
+use hale_host::unit::sockets::{self, Socket};
 use hale_host::{Properties, ReadError, systemd};
 use hale_model::ServiceName;
 use hale_model::products::{self, roles};
@@ -15,7 +16,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const PROPERTIES: &str = "Id,Type,Transient,FragmentPath,DefaultDependencies,ControlGroup,\
-    TriggeredBy,Triggers,Listen,Accept,ActiveState,User,Restart";
+    TriggeredBy,User,Restart";
 /// The longest time between 2 inspections of a unit, and between 2 listings of the socket units.
 const MAX_INSPECTION_INTERVAL: Duration = Duration::from_secs(300);
 /// The limit for the units of one query. Later scans query the others.
@@ -111,17 +112,21 @@ impl Listeners {
         let started = running.keys().filter(is_new).take(MAX_QUERIED_UNITS);
         let mut units: BTreeSet<String> = started.cloned().collect();
         let is_recent = |at: Instant| at.elapsed() < MAX_INSPECTION_INTERVAL;
-        if units.is_empty() && self.queried_at.is_some_and(is_recent) {
+        let may_be_removed = self
+            .candidates
+            .values()
+            .any(Candidate::has_disabled_sockets);
+        if units.is_empty() && !may_be_removed && self.queried_at.is_some_and(is_recent) {
             return Ok(());
         }
-        let mut sockets = systemd::show_blocking(&["*.socket".to_owned()], PROPERTIES)?;
-        sockets.retain(|s| s.get("ActiveState") == "active" && s.get("Accept") != "yes");
-        let activated: Vec<&str> = sockets.iter().flat_map(|s| s.list("Triggers")).collect();
+        let sockets = sockets::all()?;
+        let activated: Vec<&str> = sockets.iter().map(Socket::unit).collect();
         self.candidates
             .retain(|unit, _| running.contains_key(unit) || activated.contains(&unit.as_str()));
         let idle = activated
             .into_iter()
-            .filter(|unit| may_be_watched(unit) && !self.is_present(unit));
+            .filter(|unit| may_be_watched(&unit.replace(".socket", ".service")))
+            .filter(|unit| !self.is_present(unit));
         units.extend(idle.take(MAX_QUERIED_UNITS).map(str::to_owned));
         let (units, own) = (Vec::from_iter(units), running::unit_of(proc::own()));
         for unit in systemd::show_blocking(&units, PROPERTIES)? {
@@ -160,23 +165,19 @@ fn is_packaged(unit: &Properties) -> bool {
 }
 
 impl Candidate {
-    fn new(unit: &Properties, sockets: &[Properties]) -> Self {
+    fn new(unit: &Properties, sockets: &[Socket]) -> Self {
         let mut declared = Application {
             unit: unit.id().to_owned(),
             unit_file: unit.get("FragmentPath").into(),
             may_exit: unit.get("Restart") == "no",
             ..Application::default()
         };
-        let own = sockets
-            .iter()
-            .filter(|s| s.list("Triggers").any(|t| t == unit.id()));
-        for listen in own.flat_map(|socket| socket.all("Listen")) {
+        for socket in sockets.iter().filter(|socket| socket.unit() == unit.id()) {
             declared.is_socket_activated = true;
-            let address = listen.strip_suffix(" (Stream)").unwrap_or_default();
-            declared.listens.extend(address.parse::<SocketAddr>().ok());
-            declared
-                .sockets
-                .extend(address.starts_with('/').then(|| PathBuf::from(address)));
+            declared.is_enabled |= socket.is_enabled;
+            declared.socket_units.insert(socket.name.clone());
+            declared.listens.extend(&socket.addresses);
+            declared.sockets.extend(socket.paths.iter().cloned());
         }
         Self {
             declared,
@@ -187,11 +188,18 @@ impl Candidate {
         }
     }
 
+    /// Returns whether its sockets were disabled. A stop that follows leaves no other sign.
+    fn has_disabled_sockets(&self) -> bool {
+        let mut sockets = self.declared.socket_units.iter();
+        self.declared.is_enabled && !sockets.any(|socket| is_enabled(socket))
+    }
+
     /// Returns the application, if the unit listens or is a worker.
     fn inspect(&self, tables: &Tables) -> Option<Application> {
         let processes = self.processes();
         let mut found = tables.describe(self.declared.clone(), &processes)?;
-        found.is_enabled = is_enabled(&found.unit);
+        let is_any_enabled = found.units().any(|unit| is_enabled(unit));
+        found.is_enabled = is_any_enabled;
         // systemd generates the units of init scripts.
         let starts_at_boot =
             found.is_enabled || found.unit_file.starts_with("/run/systemd/generator.late");
@@ -324,7 +332,8 @@ mod tests {
 
     #[test]
     fn a_unit_without_a_process_listens_only_through_its_own_socket_unit() {
-        let sockets = Properties::parse_all("Triggers=shop.service\nListen=[::]:81 (Stream)");
+        let sockets = Properties::parse("Triggers=shop.service\nListen=[::]:81 (Stream)");
+        let sockets = [Socket::of(&sockets)];
         let tables = Tables::read().unwrap();
         let inspect = |unit| Candidate::new(&Properties::parse(unit), &sockets).inspect(&tables);
         let listens = inspect("Id=shop.service").unwrap().listens;

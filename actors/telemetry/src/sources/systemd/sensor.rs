@@ -146,11 +146,10 @@ impl Units {
         }
     }
 
-    /// Returns the service of a unit. A timer or path unit belongs to the service of its job,
-    /// because stopping it also stops the job.
+    /// Returns the service of a unit. A socket, timer or path unit belongs to the service that it
+    /// starts.
     fn service_of(&self, unit: &str) -> Option<&ServiceName> {
-        let job = self.triggers.get(unit).filter(|_| starts_a_job(unit));
-        let unit = job.map_or(unit, String::as_str);
+        let unit = self.triggers.get(unit).map_or(unit, String::as_str);
         let matches = |s: &&ServiceConfig| s.unit.as_deref() == Some(unit);
         self.services.iter().find(matches).map(|s| &s.name)
     }
@@ -218,7 +217,15 @@ impl Units {
             ..Found::default()
         };
         let is_inactive = |id: &String| units.iter().any(|u| u.id == *id && u.active != "active");
+        let state_of = |id: &String| Some(units.iter().find(|u| u.id == *id)?.active.as_str());
         for mut unit in units.iter().cloned() {
+            // A socket fails with its service, and a service that runs keeps its own copy open.
+            let service_state = unit.activates.as_ref().and_then(state_of);
+            if service_state == Some("failed") {
+                continue;
+            } else if service_state == Some("active") {
+                unit.down = None;
+            }
             // An active trigger will start the unit, and a new trigger has no known state yet.
             if !unit.triggers.iter().all(is_inactive) {
                 unit.down = None;
@@ -227,9 +234,9 @@ impl Units {
                 let history = self.histories.entry(unit.id.clone()).or_default();
                 history.update(&mut unit, counts);
             }
-            let own = unit.id.strip_suffix(".service").unwrap_or(&unit.id);
-            let own = ServiceName::new(own).ok();
-            let service = self.service_of(&unit.id);
+            let own = ServiceName::new(own_name(&unit)).ok();
+            let activated = unit.activates.as_deref().and_then(|id| self.service_of(id));
+            let service = self.service_of(&unit.id).or(activated);
             // A service's checks do not show whether its timer or path unit will start it again.
             if service.is_none_or(|s| self.checked.contains(s) && !starts_a_job(&unit.id)) {
                 unit.down = None;
@@ -240,6 +247,9 @@ impl Units {
             // A check misses the short outages of a slow loop.
             if let Some(history) = self.histories.get(&unit.id) {
                 history.add_loop(&mut unit, at);
+            }
+            if unit.fails_connections && unit.active == "active" {
+                (unit.down, unit.result) = (Some(Down::RestartLoop), "exit-code".into());
             }
             if let Some(service) = service {
                 found.samples.extend(unit.samples(service));
@@ -352,6 +362,19 @@ async fn exited_without_stop(unit: &str) -> Option<bool> {
     let journal = Journal::new(runner());
     let last = journal.messages(&Query::last_transition(unit)).await.ok()?;
     Some(!last.trim_ascii().is_empty() && !last.starts_with("Stopping "))
+}
+
+/// Returns the name for the incidents of a unit that belongs to no watched service.
+fn own_name(unit: &Unit) -> &str {
+    let service = unit
+        .activates
+        .as_deref()
+        .and_then(|id| id.strip_suffix(".service"));
+    // Playbooks derive the socket from this name.
+    let namesake = service.filter(|name| unit.id.strip_suffix(".socket") == Some(name));
+    namesake
+        .or(unit.id.strip_suffix(".service"))
+        .unwrap_or(&unit.id)
 }
 
 /// Returns whether a unit activates a job that is otherwise inactive.

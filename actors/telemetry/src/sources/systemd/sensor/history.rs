@@ -19,6 +19,8 @@ pub(super) struct History {
     /// Consecutive polls at which the unit was active and had not restarted.
     stable_polls: u32,
     restarts: f64,
+    /// The ID of the run at the last poll.
+    invocation: String,
     /// The restart count at the last stable period.
     restarts_when_stable: Option<f64>,
     /// Whether the last exit happened without a stop request, if the journal was queried.
@@ -68,7 +70,8 @@ impl History {
             unit.down = None;
         }
         self.track_daemon(unit, counts);
-        let is_stable = is_active && unit.restarts == self.restarts;
+        let is_stable = is_active && unit.restarts == self.restarts && !self.was_activated(unit);
+        self.invocation.clone_from(&unit.invocation);
         self.stable_polls = if is_stable {
             self.stable_polls.saturating_add(counts.into())
         } else {
@@ -92,11 +95,24 @@ impl History {
 
     /// Returns from when crashes are unrecorded, if systemd has restarted the unit since the last poll.
     pub(super) fn restarted_since(&mut self, unit: &Unit, at: Timestamp) -> Option<Timestamp> {
+        // systemd does not count a start by a socket, so only a lasting run ends such a loop.
+        if unit.has_socket() && unit.restarts == 0.0 {
+            if self.stable_polls >= STABLE_POLLS || self.counted_until == Timestamp::default() {
+                (self.crashes, self.counted_until) = (Crashes::default(), at);
+            }
+            return self.was_activated(unit).then_some(self.counted_until);
+        }
+
         // A start on request resets the count.
         if unit.restarts < self.restarts || unit.restarts == 0.0 && unit.active == "active" {
             (self.crashes, self.counted_until) = (Crashes::default(), at);
         }
         (unit.restarts > self.restarts).then_some(self.counted_until)
+    }
+
+    /// Returns whether a unit with a socket is in another run than at the last poll.
+    fn was_activated(&self, unit: &Unit) -> bool {
+        unit.has_socket() && unit.invocation != self.invocation
     }
 
     pub(super) fn record_crash(&mut self, at: Timestamp, result: &str) {

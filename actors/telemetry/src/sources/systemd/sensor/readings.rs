@@ -3,12 +3,15 @@
 
 use super::runner;
 use super::state::{self, Unit};
+use hale_host::unit::sockets;
 use hale_host::{Systemd, container, proc, systemd};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
 /// Limit on the failed units that are reported individually.
 const MAX_FAILED: usize = 50;
+/// One client can make its own instance fail. This many in a row show a fault of the service.
+const MIN_FAILED_CONNECTIONS: u64 = 3;
 /// A running unit can gain a trigger without any sign.
 const MAX_AGE: Duration = Duration::from_secs(300);
 
@@ -65,6 +68,7 @@ impl Readings {
                 && at.elapsed() < MAX_AGE
                 && still_runs(unit)
         });
+        let accepting = accepting_sockets(&systemd, &mut listed).await?;
         listed.truncate(MAX_FAILED);
         let unknown = monitored
             .iter()
@@ -77,6 +81,39 @@ impl Readings {
                 self.units.insert(unit.id.clone(), (Instant::now(), unit));
             }
         }
+        for socket in accepting {
+            self.units
+                .insert(socket.id.clone(), (Instant::now(), socket));
+        }
         Ok(())
     }
+}
+
+/// Takes the instances of sockets with `Accept=yes` out of the `failed` units, and returns their
+/// sockets. systemd keeps each such instance until someone resets it.
+async fn accepting_sockets(
+    systemd: &Systemd,
+    failed: &mut Vec<String>,
+) -> Result<Vec<Unit>, hale_host::Error> {
+    let connections =
+        BTreeSet::from_iter(failed.iter().filter_map(|id| sockets::connection_of(id)));
+    let names = BTreeSet::from_iter(connections.iter().map(|(socket, _)| socket));
+    let names = Vec::from_iter(names.into_iter().take(MAX_FAILED));
+    let mut all = state::parse(&systemd.show(&names, state::PROPERTIES).await?);
+    all.retain(|socket| socket.accepted.is_some());
+
+    for socket in &mut all {
+        socket.fails_connections = have_latest_failed(socket, &connections);
+    }
+    let is_accepting = |(name, _): (String, u64)| all.iter().any(|socket| socket.id == name);
+    failed.retain(|id| !sockets::connection_of(id).is_some_and(is_accepting));
+    Ok(all)
+}
+
+/// Returns whether a socket's latest connections have failed. They are numbered from 0.
+pub(super) fn have_latest_failed(socket: &Unit, failed: &BTreeSet<(String, u64)>) -> bool {
+    let accepted = socket.accepted.unwrap_or(0);
+    let has_failed = |number| failed.contains(&(socket.id.clone(), number));
+    let first = accepted.checked_sub(MIN_FAILED_CONNECTIONS);
+    first.is_some_and(|first| (first..accepted).all(has_failed))
 }

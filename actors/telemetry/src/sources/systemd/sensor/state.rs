@@ -2,12 +2,13 @@
 
 use crate::sensors::event;
 use hale_host::Properties;
+use hale_host::unit::sockets::{self, Socket};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
 
 /// The properties that [`parse`] reads.
 pub(super) const PROPERTIES: &str = "Id,ActiveState,Result,NRestarts,ExecMainStatus,Type,UnitFileState,TriggeredBy,\
                      ExecMainExitTimestampMonotonic,ActiveExitTimestampMonotonic,MainPID,ControlGroup,\
-                     LoadState,SubState,RemainAfterExit,InvocationID";
+                     LoadState,SubState,RemainAfterExit,InvocationID,Triggers,Accept,NAccepted";
 
 /// The reason why a unit that should run is down, although systemd does not list it as failed.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -35,6 +36,12 @@ pub(super) struct Unit {
     pub(super) down: Option<Down>,
     /// The socket, timer and path units that activate it.
     pub(super) triggers: Vec<String>,
+    /// The service that it starts, if it is a socket.
+    pub(super) activates: Option<String>,
+    /// How many connections it has accepted, if it is a socket that starts an instance for each.
+    pub(super) accepted: Option<u64>,
+    /// Whether the instances for its latest connections have all failed.
+    pub(super) fails_connections: bool,
     pub(super) main_pid: i32,
     pub(super) group: String,
     pub(super) invocation: String,
@@ -51,6 +58,11 @@ pub(super) struct Unit {
 }
 
 impl Unit {
+    /// Returns whether a socket starts it.
+    pub(super) fn has_socket(&self) -> bool {
+        self.triggers.iter().any(|name| sockets::is_socket(name))
+    }
+
     /// Returns the restart count and, if it is known, whether the unit is up.
     pub(super) fn samples(&self, service: &ServiceName) -> Vec<Sample> {
         let series = |name: &str| SeriesKey::new(name).with("unit", self.id.as_str());
@@ -165,6 +177,12 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
                 "ActiveExitTimestampMonotonic" => left_active = value.parse().unwrap_or(0),
                 _ => {}
             }
+        }
+        if sockets::is_socket(&unit.id) {
+            unit.activates = Socket::of(block).service;
+            unit.accepted = block
+                .number("NAccepted")
+                .filter(|_| block.get("Accept") == "yes");
         }
         unit.has_daemon = (unit.active == "active" && block.outlives_its_daemon())
             .then(|| block.get("SubState") != "exited");

@@ -179,6 +179,71 @@ fn a_stopped_timer_is_reported_for_the_service_of_its_job() {
 }
 
 #[test]
+fn a_socket_and_its_service_fail_as_one_service() {
+    let reported = |socket: &str, service: &str, state: &str| {
+        let text = format!(
+            "Id={socket}\nActiveState=failed\nResult=trigger-limit-hit\nTriggers={service}\n\n\
+             Id={service}\nActiveState={state}\nResult=exit-code\nTriggeredBy={socket}\n"
+        );
+        let units = parse(&text);
+        let failed = units.iter().filter(|unit| unit.active == "failed");
+        let failed = Vec::from_iter(failed.map(|unit| unit.id.clone()));
+        let found = monitored().report(Timestamp::from_secs(1), &failed, &units, true);
+        let describe = |e: &Event| format!("{} {}", e.service.as_ref().unwrap(), e.origin);
+        Vec::from_iter(found.events.iter().map(describe))
+    };
+    assert_eq!(
+        reported("front.socket", "shop.service", "failed"),
+        ["store shop.service"]
+    );
+    assert_eq!(
+        reported("front.socket", "shop.service", "inactive"),
+        ["store front.socket"]
+    );
+    assert_eq!(
+        reported("ssh.socket", "ssh.service", "inactive"),
+        ["ssh ssh.socket"]
+    );
+}
+
+#[test]
+fn crashes_behind_a_socket_are_a_loop_until_a_run_lasts() {
+    let mut history = History::default();
+    let mut is_looping = |run: &str, second: i64| {
+        let text =
+            format!("Id=a.service\nActiveState=active\nTriggeredBy=a.socket\nInvocationID={run}");
+        let mut unit = parse(&text).remove(0);
+        let at = Timestamp::from_secs(second);
+        if history
+            .restarted_since(&unit, at)
+            .is_some_and(|since| since < at)
+        {
+            history.record_crash(at, "exit-code");
+        }
+        history.update(&mut unit, true);
+        history.add_loop(&mut unit, at);
+        unit.down == Some(Down::RestartLoop)
+    };
+    assert!(!is_looping("a", 100) && !is_looping("b", 200) && !is_looping("c", 300));
+    assert!(is_looping("d", 400));
+    assert!((0..STABLE_POLLS).all(|_| is_looping("d", 401)));
+    assert!(!is_looping("d", 402));
+}
+
+#[test]
+fn failed_connections_count_only_while_no_later_one_has_worked() {
+    let failed = BTreeSet::from([2, 5, 6, 7].map(|number| ("echo.socket".to_owned(), number)));
+    for (accepted, expected) in [(0, false), (3, false), (7, false), (8, true), (9, false)] {
+        let socket = parse(&format!("Id=echo.socket\nAccept=yes\nNAccepted={accepted}")).remove(0);
+        assert_eq!(
+            readings::have_latest_failed(&socket, &failed),
+            expected,
+            "{accepted}"
+        );
+    }
+}
+
+#[test]
 fn a_restart_loop_is_reported_as_a_failure() {
     let mut units = monitored();
     let mut reported = |active: &str, restarts: u32, result: &str| {
