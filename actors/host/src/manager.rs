@@ -1,11 +1,16 @@
-//! The programs that run services: systemd, the container engines, Supervisor and pm2.
+//! The programs that run services: systemd, the container engines, Supervisor, pm2 and a user's
+//! own systemd.
 
 mod ending;
+mod exits;
 mod find;
 mod pm2;
+mod revival;
 mod supervisor;
+mod user_units;
 
 pub use find::{Daemon, daemons};
+pub use revival::Saved;
 #[cfg(any(test, fuzzing))]
 pub(crate) use {pm2::parse as parse_pm2, supervisor::parse as parse_supervisor};
 
@@ -18,6 +23,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Supervisor restarts a program at its next tick, and ticks every second.
@@ -55,6 +61,12 @@ pub struct Status {
     pub logs: Vec<PathBuf>,
     /// When its last run ended with an error, if the manager keeps that.
     pub crashed_at: Option<Timestamp>,
+    /// When its last run ended, if the manager does not report whether that was a crash.
+    pub ended_at: Option<Timestamp>,
+    /// When it was last started on request, if the manager keeps that.
+    pub requested_at: Option<Timestamp>,
+    /// Whether it is a user's unit that is enabled.
+    pub is_enabled: bool,
     /// Whether it has exited, and its manager has no restart pending.
     pub is_left_down: bool,
 }
@@ -83,6 +95,8 @@ pub enum Supervisor {
     Supervisord(PathBuf),
     /// `pm2:PM2_HOME`
     Pm2(PathBuf),
+    /// `systemd:UID`, for the units of `systemctl --user`
+    User(u32),
 }
 
 impl Managed {
@@ -94,7 +108,7 @@ impl Managed {
             .or_else(|| Reference::of(target).map(Self::Container))
     }
 
-    /// Returns the same only for a program under Supervisor or pm2.
+    /// Returns the same only for a program under Supervisor, pm2 or a user's systemd.
     pub fn program(target: &Target) -> Option<Self> {
         let manager = Supervisor::parse(target.text("manager")?)?;
         Some(Self::Program(manager, target.text("program")?.into()))
@@ -172,12 +186,8 @@ impl Manager for Supervisor {
             state: State::Stopped,
             ..Status::of(name, vec![])
         });
-        if let Self::Supervisord(socket) = self
-            && status.crashed_at.is_some()
-            && !supervisor::has_crashed(socket, name).await
-        {
-            status.crashed_at = None;
-        }
+        Box::pin(self.explain_end(&mut status)).await;
+
         let leaders = status.pids;
         status.pids = work::scan("its processes", move || {
             belonging::without_unit(None, leaders)
@@ -188,6 +198,16 @@ impl Manager for Supervisor {
 }
 
 impl Status {
+    /// Keeps only the processes and files of a manager's account, because a manager can claim anything.
+    fn restrict_to(&mut self, uid: u32) {
+        self.pids
+            .retain(|pid| *pid > 1 && (uid == 0 || belonging::account_of(*pid) == Some(uid)));
+        self.logs.retain(|log| {
+            !log.starts_with("/dev")
+                && path::metadata(log).is_ok_and(|m| m.is_file() && (uid == 0 || m.uid() == uid))
+        });
+    }
+
     fn of(name: &str, pids: Vec<i32>) -> Self {
         let state = if pids.is_empty() {
             State::Down
@@ -206,10 +226,9 @@ impl Status {
 impl Supervisor {
     /// Parses the setting `manager`.
     pub fn parse(setting: &str) -> Option<Self> {
-        match setting
-            .split_once(':')
-            .filter(|(_, path)| path.starts_with('/'))?
-        {
+        match setting.split_once(':')? {
+            ("systemd", uid) => uid.parse().ok().map(Self::User),
+            (_, path) if !path.starts_with('/') => None,
             ("supervisor", socket) => Some(Self::Supervisord(socket.into())),
             ("pm2", home) => Some(Self::Pm2(home.into())),
             _ => None,
@@ -218,17 +237,24 @@ impl Supervisor {
 
     /// Lists its programs with their main processes. It is [`ReadError::Absent`] if it does not run.
     pub async fn programs(&self) -> Result<Vec<Status>, ReadError> {
-        match self {
-            Self::Supervisord(socket) => {
-                query(socket, &supervisor::request(), supervisor::parse).await
-            }
-            Self::Pm2(home) => query(&home.join("rpc.sock"), &pm2::request(), pm2::parse).await,
-        }
+        Ok(self.list().await?.0)
     }
 
-    /// Like [`Self::programs`], outside a runtime.
-    pub fn programs_blocking(&self) -> Result<Vec<Status>, ReadError> {
-        crate::command::block_on(Box::pin(self.programs()))?
+    /// Lists the programs, and returns the account that has responded too.
+    async fn list(&self) -> Result<(Vec<Status>, u32), ReadError> {
+        let (mut programs, uid) = match self {
+            Self::Supervisord(socket) => {
+                exchange(socket, &supervisor::request(), supervisor::parse).await?
+            }
+            Self::Pm2(home) => {
+                exchange(&home.join("rpc.sock"), &pm2::request(), pm2::parse).await?
+            }
+            Self::User(uid) => (Box::pin(user_units::list(*uid)).await?, *uid),
+        };
+        for program in &mut programs {
+            program.restrict_to(uid);
+        }
+        Ok((programs, uid))
     }
 }
 
@@ -237,6 +263,7 @@ impl std::fmt::Display for Supervisor {
         match self {
             Self::Supervisord(socket) => write!(f, "supervisor:{}", socket.display()),
             Self::Pm2(home) => write!(f, "pm2:{}", home.display()),
+            Self::User(uid) => write!(f, "systemd:{uid}"),
         }
     }
 }
@@ -247,20 +274,7 @@ async fn exchange<T>(
     request: &[u8],
     parse: fn(&[u8]) -> Option<T>,
 ) -> Result<(T, u32), ReadError> {
-    let exchange = async {
-        let mut stream = path::connect(socket).await?;
-        let peer = stream.peer_cred()?;
-        stream.write_all(request).await?;
-        let (mut stream, mut response) = (stream.take(MAX_RESPONSE_BYTES), vec![]);
-        while stream.read_buf(&mut response).await? > 0 {
-            if let Some(parsed) = parse(&response) {
-                return Ok((parsed, peer.uid()));
-            }
-        }
-        Err(Error::other(
-            "it did not list its programs; it may require a password",
-        ))
-    };
+    let exchange = async { ask(path::connect(socket).await?, request, parse).await };
     let result = tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await;
     result
         .unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
@@ -273,23 +287,25 @@ async fn exchange<T>(
         })
 }
 
-/// Lists the programs. A manager can claim anything, so only its account's processes and files are kept.
-async fn query(
-    socket: &Path,
+/// Like [`exchange`], on an open connection and without a time limit.
+async fn ask<T>(
+    mut stream: UnixStream,
     request: &[u8],
-    parse: fn(&[u8]) -> Option<Vec<Status>>,
-) -> Result<Vec<Status>, ReadError> {
-    let (mut programs, uid) = exchange(socket, request, parse).await?;
-    for program in &mut programs {
-        program
-            .pids
-            .retain(|pid| *pid > 1 && (uid == 0 || belonging::account_of(*pid) == Some(uid)));
-        program.logs.retain(|log| {
-            !log.starts_with("/dev")
-                && path::metadata(log).is_ok_and(|m| m.is_file() && (uid == 0 || m.uid() == uid))
-        });
+    parse: fn(&[u8]) -> Option<T>,
+) -> Result<(T, u32), Error> {
+    let peer = stream.peer_cred()?;
+    stream.write_all(request).await?;
+
+    let mut stream = stream.take(MAX_RESPONSE_BYTES);
+    let mut response = vec![];
+    while stream.read_buf(&mut response).await? > 0 {
+        if let Some(parsed) = parse(&response) {
+            return Ok((parsed, peer.uid()));
+        }
     }
-    Ok(programs)
+    Err(Error::other(
+        "it did not list its programs; it may require a password",
+    ))
 }
 
 #[cfg(test)]

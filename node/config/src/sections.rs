@@ -132,6 +132,15 @@ pub struct DecisionConfig {
     /// The names of those services.
     #[serde(skip)]
     pub workers: Vec<String>,
+    /// Whether the discovered services of a user's own manager are repaired unattended. The default is
+    /// true only on a node that has created its cluster with this release or a later one.
+    pub repair_user_services: Option<bool>,
+    /// The names of those services.
+    #[serde(skip)]
+    pub user_services: Vec<String>,
+    /// Whether that default is false.
+    #[serde(skip)]
+    pub predates_user_services: bool,
     /// The criteria for promoting playbooks to unattended runs and for demoting them.
     pub autonomy: Autonomy,
     /// Overrides for specific playbooks, services or environments.
@@ -151,6 +160,9 @@ impl Default for DecisionConfig {
             auto_revert: None,
             repair_workers: None,
             workers: Vec::new(),
+            repair_user_services: None,
+            user_services: Vec::new(),
+            predates_user_services: false,
             autonomy: Autonomy::default(),
             rules: Vec::new(),
             embeddings: None,
@@ -163,6 +175,17 @@ impl DecisionConfig {
     pub fn holds_worker(&self, service: &str, is_upgraded: bool) -> bool {
         !self.repair_workers.unwrap_or(!is_upgraded)
             && self.workers.iter().any(|name| name == service)
+    }
+
+    /// Returns the services whose runs need approval because of `repair_user_services`.
+    pub fn held_user_services(&self) -> &[String] {
+        match self
+            .repair_user_services
+            .unwrap_or(!self.predates_user_services)
+        {
+            true => &[],
+            false => &self.user_services,
+        }
     }
 
     /// Returns the mode in effect.

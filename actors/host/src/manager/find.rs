@@ -1,12 +1,17 @@
-//! Finds the daemons of Supervisor and pm2. Everything here blocks.
+//! Finds the daemons of Supervisor and pm2, and the systemd of each user who lingers. Everything here
+//! blocks.
 
-use super::Supervisor;
+use super::{Status, Supervisor, user_units};
 use crate::proc::{self, Descriptor, net};
-use crate::{account, belonging};
+use crate::{ReadError, account, belonging, command, path};
+use hale_model::products::roles;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 const MAX_DAEMONS: usize = 16;
 const MAX_DESCRIPTORS: usize = 64;
+/// Has a file for each account whose units keep running without a login (loginctl(1)).
+const LINGERING: &str = "/var/lib/systemd/linger";
 
 /// A process that claims to be a manager of programs.
 #[derive(Debug, Clone)]
@@ -21,28 +26,46 @@ pub struct Daemon {
 
 /// Lists the daemons on this host, those of the lowest user IDs first.
 pub fn daemons() -> Vec<Daemon> {
-    let claimed = proc::list()
-        .unwrap_or_default()
-        .into_iter()
-        .filter_map(|pid| {
-            let name = proc::of(pid).name().ok()?;
-            let is_pm2 = name.starts_with("PM2 v");
-            ((is_pm2 || name == "supervisord") && proc::is_on_host(pid)).then_some(())?;
-            Some((belonging::account_of(pid)?, pid, is_pm2))
-        });
-    let daemon = |(uid, pid, is_pm2)| Daemon {
+    let pids = proc::list().unwrap_or_default().into_iter();
+    let claimed = std::collections::BTreeSet::from_iter(pids.filter_map(claim));
+    let daemon = |(uid, pid, kind)| Daemon {
         pid,
         uid,
-        manager: manager(pid, is_pm2),
+        manager: match kind {
+            Kind::User => Some(Supervisor::User(uid)),
+            kind => by_socket(pid, kind == Kind::Pm2),
+        },
     };
-    std::collections::BTreeSet::from_iter(claimed)
-        .into_iter()
-        .take(MAX_DAEMONS)
-        .map(daemon)
-        .collect()
+    claimed.into_iter().take(MAX_DAEMONS).map(daemon).collect()
 }
 
-fn manager(pid: i32, is_pm2: bool) -> Option<Supervisor> {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Supervisord,
+    Pm2,
+    User,
+}
+
+/// Returns the account, the ID and the kind of a process that has a manager's name.
+fn claim(pid: i32) -> Option<(u32, i32, Kind)> {
+    let kind = match proc::of(pid).name().ok()?.as_str() {
+        "supervisord" => Kind::Supervisord,
+        "systemd" if pid > 1 => Kind::User,
+        name if name.starts_with("PM2 v") => Kind::Pm2,
+        _ => return None,
+    };
+    let uid = belonging::account_of(pid).filter(|_| proc::is_on_host(pid))?;
+
+    // The units of any other user end with the last session.
+    let lingers = || {
+        let has_file = |name: String| path::is_file(Path::new(LINGERING).join(name));
+        belonging::unit_of(pid) == Some(format!("user@{uid}.service"))
+            && account::name(uid).is_some_and(has_file)
+    };
+    (kind != Kind::User || lingers()).then_some((uid, pid, kind))
+}
+
+fn by_socket(pid: i32, is_pm2: bool) -> Option<Supervisor> {
     let (bound, open) = (
         net::listening_unix_paths().ok()?,
         proc::of(pid).first_descriptors(MAX_DESCRIPTORS).ok()?,
@@ -64,6 +87,36 @@ fn manager(pid: i32, is_pm2: bool) -> Option<Supervisor> {
 }
 
 impl Daemon {
+    /// Lists its programs. An account can bind any path in a mount namespace of its own, so the
+    /// response must come from the daemon's account.
+    pub fn programs(&self, manager: &Supervisor) -> Result<Vec<Status>, ReadError> {
+        let foreign = || ReadError::Denied("another account listens on its socket".into());
+
+        // Supervisor opens its socket before it gives up root. Any account can have cron start a process.
+        let is_dedicated = |unit: String| {
+            let name = unit.trim_end_matches(".service");
+            name.starts_with("supervisor")
+                || !(name.starts_with("user@") || roles::is_system_unit(name))
+        };
+        let may_be_roots = matches!(manager, Supervisor::Supervisord(_))
+            && belonging::unit_of(self.pid).is_some_and(is_dedicated);
+        let is_own = |uid| uid == self.uid || uid == 0 && may_be_roots;
+
+        // The query itself must not reach another account's server.
+        let socket = match manager {
+            Supervisor::Supervisord(socket) => Some(socket.clone()),
+            Supervisor::Pm2(home) => Some(home.join("rpc.sock")),
+            Supervisor::User(_) => None,
+        };
+        if let Some(socket) = socket.filter(|_| self.uid != 0) {
+            let found = path::metadata(&socket).map_err(|e| ReadError::io(socket.display(), &e))?;
+            is_own(found.uid()).then_some(()).ok_or_else(foreign)?;
+        }
+
+        let (programs, uid) = command::block_on(Box::pin(manager.list()))??;
+        is_own(uid).then_some(programs).ok_or_else(foreign)
+    }
+
     /// Returns the command that restarts one of its programs, as its own account.
     pub fn restart_command(&self, program: &str) -> Option<Vec<String>> {
         let process = proc::of(self.pid);
@@ -101,6 +154,10 @@ impl Daemon {
                     format!("PM2_HOME={}", home.to_str()?),
                     "pm2".into(),
                 ]);
+            }
+            Supervisor::User(uid) => {
+                let variable = format!("XDG_RUNTIME_DIR={}", user_units::runtime_directory(*uid));
+                command.extend(["env".into(), variable, "systemctl".into(), "--user".into()]);
             }
         }
         command.extend(["restart".into(), program.into()]);

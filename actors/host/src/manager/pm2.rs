@@ -34,6 +34,7 @@ pub(crate) fn parse(response: &[u8]) -> Option<Vec<Status>> {
                 known.state = known.state.min(one.state);
                 known.is_left_down &= one.is_left_down;
                 known.pids.extend(one.pids);
+                known.requested_at = known.requested_at.max(one.requested_at);
             }
             None => all.push(one),
         }
@@ -50,11 +51,16 @@ fn instance(process: &Value) -> Option<Status> {
     let status = env["status"].as_str()?;
     let is_left_down = matches!(status, "stopped" | "waiting restart" | "errored")
         && (runs_once || has_stop_code(env));
+
+    // A pending restart keeps the ID of the last process. pm2 clears it when it gives up.
+    let is_given_up = status == "waiting restart" && !is_left_down && process["pid"] == 0;
+    let time = |key: &str| env[key].as_i64().map(Timestamp::from_millis);
     Some(Status {
         is_left_down,
         name: process["name"].as_str()?.into(),
         state: match status {
             "online" => State::Running,
+            _ if is_given_up => State::Looping,
             "launching" | "waiting restart" if !is_left_down => State::Starting,
             "errored" => State::Looping,
             _ if runs_once && !has_crashed => State::Finished,
@@ -67,10 +73,11 @@ fn instance(process: &Value) -> Option<Status> {
             .filter_map(|key| env[key].as_str())
             .map(Into::into)
             .collect(),
-        crashed_at: env["pm_uptime"]
-            .as_i64()
-            .filter(|_| has_crashed)
-            .map(Timestamp::from_millis),
+        crashed_at: time("pm_uptime").filter(|_| has_crashed),
+        ended_at: time("pm_uptime").filter(|_| env["exit_code"] == 0),
+        // A restart or a reload on request renews this, and an automatic one does not.
+        requested_at: time("created_at"),
+        is_enabled: false,
     })
 }
 
@@ -90,6 +97,16 @@ fn has_stop_code(env: &Value) -> bool {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_restart_is_pending_only_until_pm2_gives_up() {
+        let state = |pid: u32| {
+            let env = json!({"status": "waiting restart", "exit_code": 1});
+            instance(&json!({"name": "payer", "pid": pid, "pm2_env": env})).map(|found| found.state)
+        };
+        assert_eq!(state(4711), Some(State::Starting));
+        assert_eq!(state(0), Some(State::Looping));
+    }
 
     #[test]
     fn a_program_is_left_down_only_if_its_settings_say_so() {

@@ -26,17 +26,6 @@ pub(super) fn request() -> Vec<u8> {
     call("getAllProcessInfo", &[])
 }
 
-/// Returns whether a program's last run ended with an error. After a restart, only the log shows that.
-pub(super) async fn has_crashed(socket: &Path, program: &str) -> bool {
-    let name = program.rsplit(':').next().unwrap_or(program);
-    let ends = [format!(" exited: {name} ("), format!(" stopped: {name} (")];
-    log(socket).await.is_some_and(|log| {
-        log.lines()
-            .rfind(|line| ends.iter().any(|end| line.contains(end)))
-            .is_some_and(|line| line.ends_with("not expected)"))
-    })
-}
-
 /// Returns the end of Supervisor's own log.
 pub(super) async fn log(socket: &Path) -> Option<String> {
     let response = super::exchange(socket, &call("readLog", &[-16_384, 0]), complete).await;
@@ -76,6 +65,8 @@ fn program(members: &str) -> Option<Status> {
     let (name, group) = (text("name")?, text("group")?);
     // Supervisor sets this error for an exit status that the program's `exitcodes` do not list.
     let has_crashed = !text("spawnerr")?.is_empty();
+    let ended_at = number("stop").filter(|at| *at > 0);
+    let ended_at = ended_at.map(|at| Timestamp::from_secs(at.into()));
     Some(Status {
         state: match text("statename")?.as_str() {
             "RUNNING" => State::Running,
@@ -92,13 +83,12 @@ fn program(members: &str) -> Option<Status> {
             .filter_map(text)
             .map(Into::into)
             .collect(),
-        crashed_at: number("stop")
-            .filter(|at| *at > 0)
-            .map(|at| Timestamp::from_secs(at.into())),
+        ended_at,
         name: if name == group {
             name
         } else {
             format!("{group}:{name}")
         },
+        ..Status::default()
     })
 }

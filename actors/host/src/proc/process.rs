@@ -169,6 +169,12 @@ impl ProcessDir {
         })
     }
 
+    /// Reads the status with which it ended, as in wait(2), while its parent has not collected that.
+    pub fn wait_status(self) -> Result<Option<i32>, ReadError> {
+        let stat: Stat = file::parsed(&self.path("stat"))?;
+        Ok(stat.exit_code.filter(|_| stat.state == 'Z'))
+    }
+
     /// Reads only its name, which costs less than [`stat`](Self::stat).
     pub fn name(self) -> Result<String, ReadError> {
         Ok(file::text(&self.path("comm"))?.trim_end().to_owned())

@@ -35,6 +35,8 @@ pub struct Application {
     pub is_enabled: bool,
     /// Whether systemd listens for it.
     pub is_socket_activated: bool,
+    /// The socket units through which systemd does so.
+    pub socket_units: BTreeSet<String>,
     /// Its main process, or 0.
     pub pid: i32,
     /// The name of that process.
@@ -49,6 +51,8 @@ pub struct Application {
     pub logs: Vec<String>,
     /// Since when it is down.
     pub missing_since: Option<Timestamp>,
+    /// Since when it has been seen to run.
+    pub present_since: Option<Timestamp>,
 }
 
 /// How a program is reached and restarted.
@@ -60,12 +64,28 @@ pub struct Program {
     pub program: String,
     /// The command that restarts it as the manager's account.
     pub restart_command: Vec<String>,
+    /// The account, if the manager is its own and no administrator has set that up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
 }
 
 impl Application {
     /// Returns the name of its service, which is also that of its failed unit's incidents.
     pub fn name(&self) -> &str {
-        self.unit.strip_suffix(".service").unwrap_or(&self.unit)
+        let service = self.unit.strip_suffix(".service");
+        service
+            .or(self.unit.strip_suffix(".socket"))
+            .unwrap_or(&self.unit)
+    }
+
+    /// Returns whether it runs under a user's own manager.
+    pub fn is_users(&self) -> bool {
+        self.program.as_ref().is_some_and(|own| own.user.is_some())
+    }
+
+    /// Returns its sockets' units, and then its own.
+    pub(super) fn units(&self) -> impl Iterator<Item = &String> {
+        self.socket_units.iter().chain([&self.unit])
     }
 
     /// Returns the sections of a configuration file that watch it.
@@ -76,10 +96,11 @@ impl Application {
             // A server with a known handshake reports more to a client than the kernel shows.
             let protocol = products::name_of_program(&self.process).and_then(products::protocol);
             let mut check = json!({ "service": name, "tcp": address });
-            if protocol.is_none() {
+            // A connection would start a service that waits for its first client.
+            if protocol.is_none() || self.is_socket_activated {
                 check["passive"] = true.into();
                 check["timeout"] = CHECK_TIMEOUT.into();
-                if self.is_http {
+                if self.is_http && !self.is_socket_activated {
                     check["learn"] = true.into();
                 }
             }
@@ -114,13 +135,17 @@ impl Application {
             None => client_address(&fixed),
         };
         seen.is_worker &= self.is_worker || self.unit.is_empty();
-        // A socket that systemd holds stays open whatever happens to the service.
-        seen.address = address.filter(|_| !seen.is_socket_activated);
+        seen.address = address;
         // A log is closed while it is rotated, and while the service waits for its activation.
         if seen.logs.is_empty() {
             seen.logs = std::mem::take(&mut self.logs);
         }
         seen.is_enabled |= self.is_enabled;
+        seen.present_since = self.present_since;
+        // A service that waits for its activation has no process.
+        if seen.process.is_empty() {
+            seen.process = std::mem::take(&mut self.process);
+        }
         *self = seen;
     }
 }

@@ -11,6 +11,7 @@ mod unit;
 
 pub use listeners::Listeners;
 pub use programs::Programs;
+pub(super) use programs::users_service;
 pub use unit::{is_enabled, is_masked};
 
 use super::running;

@@ -114,12 +114,16 @@ impl ConfigSource {
         });
         let mut config = self.complete(config.ok()?);
         config.decision.workers = self.discovery.workers().collect();
+        config.decision.user_services = self.discovery.user_services().collect();
+        config.decision.predates_user_services =
+            data_dir::predates_user_services(&data_dir_of(file));
         config.telemetry.skipped = self.discovery.skipped(&config);
         Some(config)
     }
 
     fn complete(&mut self, mut config: Config) -> Config {
         if !config.local_services().is_empty() {
+            config.rename_units(hale_host::unit::sockets::service_of);
             config.rename_units(running::behind_alias);
             self.remember(running::running_units());
             config.complete(&self.units, running::is_a_unit());

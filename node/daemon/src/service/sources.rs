@@ -37,6 +37,13 @@ impl NodeState {
                 held.join(", ")
             )
         }));
+        let held = config.decision.held_user_services();
+        notes.extend((!held.is_empty()).then(|| {
+            format!(
+                "until `repair_user_services = true` is set in `[decision]`, runs need approval for {}",
+                held.join(", ")
+            )
+        }));
         if is_upgraded && config.decision.auto_revert.is_none() {
             let note = "until `auto_revert = \"measured\"` is set in `[decision]`, a restore that is measured safe still needs approval";
             all.push(SourceStatus::working("snapshots", "").with_detail(note));

@@ -67,6 +67,16 @@ impl Levels<'_> {
                 {
                     asks("`repair_workers` is off for this kind of service")
                 }
+                (Level::Auto, ..)
+                    if service.is_some_and(|s| {
+                        decision
+                            .held_user_services()
+                            .iter()
+                            .any(|name| name == s.as_str())
+                    }) =>
+                {
+                    asks("`repair_user_services` is off for this kind of service")
+                }
                 earned => earned,
             },
         };
