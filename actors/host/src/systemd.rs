@@ -34,9 +34,14 @@ pub fn invocations() -> Result<BTreeMap<String, String>, ReadError> {
     let invocations = links.filter_map(|link| {
         let unit = link.file_name()?.to_str()?.strip_prefix("invocation:")?;
         let id = invocation(unit)?;
-        (!Path::new(TRANSIENT_UNITS).join(unit).exists()).then(|| (unit.to_owned(), id))
+        (!is_transient(unit)).then(|| (unit.to_owned(), id))
     });
     Ok(invocations.collect())
+}
+
+/// Returns whether a unit was created for one run, as by `systemd-run`. This starts no program.
+pub fn is_transient(unit: &str) -> bool {
+    Path::new(TRANSIENT_UNITS).join(unit).exists()
 }
 
 /// Like [`Systemd::show`], for code that is not async. A name may be a pattern.
@@ -174,6 +179,12 @@ impl Systemd {
     pub async fn show_one(&self, unit: &str, properties: &str) -> Result<Properties, Error> {
         let units = self.show(&[unit], properties).await?;
         Ok(units.into_iter().next().unwrap_or_default())
+    }
+
+    /// Returns the state of the whole system, such as `starting`, `degraded` or `stopping`.
+    pub async fn system_state(&self) -> Result<String, Error> {
+        let output = self.systemctl(&["show", "--property=SystemState"]).await?;
+        Ok(Properties::parse(&output.stdout).get("SystemState").into())
     }
 
     /// Returns the names of the units in a state, such as `failed`.

@@ -7,6 +7,8 @@
 //! | [`servers`] | the configuration that watches each running database, cache or web server |
 //! | [`applications`] | the same for any other system unit that listens |
 //! | [`containers`] | the same for Docker and Podman containers |
+//! | [`by_hand`] | the servers that no manager runs |
+//! | [`reboot`] | the services that are missing since a reboot |
 //! | [`instances`] | the service that a monitored database or cache belongs to |
 //! | [`monitored`] | the software, addresses and log files that the sensor configuration implies |
 //! | [`units`] | the unit that runs a service, and its software |
@@ -16,11 +18,13 @@
 
 pub mod addresses;
 pub mod applications;
+pub mod by_hand;
 pub mod containers;
 pub mod instances;
 pub mod monitored;
 mod nats;
 pub(crate) mod own_names;
+pub mod reboot;
 pub mod running;
 pub mod scan;
 pub mod servers;

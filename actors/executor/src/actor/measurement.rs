@@ -8,6 +8,7 @@ use crate::facts::Cache;
 use crate::plan;
 use hale_host::facts::cause::{Cause, Kind};
 use hale_host::facts::{Facts, Read};
+use hale_host::health::FailureKind;
 use hale_model::cause::{Origin, Restart};
 use hale_model::diagnosis::{Blame, Condition, Diagnosis, Prospect};
 use hale_model::{Consumer, Incident, IncidentId, redact};
@@ -101,7 +102,9 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
             .collect()
     });
     let is_missing_since_boot = hale_host::boot::absence(facts.target()).is_some();
+    let is_blamed_on_words = Box::pin(is_refusal_blamed_on_words(facts, cause)).await;
     let explanation = match cause {
+        Some(_) if is_blamed_on_words => None,
         Some(cause) if cause.kind == Kind::Finished => {
             // A job does not run while its timer is stopped.
             let trigger = known(facts.trigger()).await.flatten();
@@ -159,6 +162,20 @@ async fn known<T>(read: impl Future<Output = Read<T>>) -> Option<Option<T>> {
     result
         .inspect_err(|error| tracing::debug!("failed to measure an incident: {error}"))
         .ok()
+}
+
+/// Returns whether a server turns clients away, and only the words of a line suggest a dependency.
+/// It may have logged its own refusal, so there is no dependency whose restart is worth a wait.
+async fn is_refusal_blamed_on_words(facts: &Facts, cause: Option<&Cause>) -> bool {
+    let is_guess = cause.is_some_and(|cause| {
+        cause.kind == Kind::DependencyDown && !cause.is_confirmed && cause.peer.is_none()
+    });
+    if !is_guess {
+        return false;
+    }
+
+    let health = known(facts.health()).await.flatten();
+    health.is_some_and(|health| health.failure == Some(FailureKind::Rejected))
 }
 
 fn redacted(mut holder: Consumer) -> Consumer {

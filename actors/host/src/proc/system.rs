@@ -74,3 +74,9 @@ pub fn file_system_type(path: &Path) -> Result<u32, ReadError> {
 pub fn asset_tag() -> Result<String, ReadError> {
     file::text("/sys/devices/virtual/dmi/id/board_asset_tag")
 }
+
+/// Returns the ID that the kernel chose when it booted.
+pub fn boot_id() -> Result<String, ReadError> {
+    let text = super::file::text("/proc/sys/kernel/random/boot_id")?;
+    Ok(text.trim_end().to_owned())
+}

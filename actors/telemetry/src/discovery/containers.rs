@@ -71,12 +71,13 @@ pub struct Scanner {
 }
 
 impl Scanner {
-    /// Updates the known containers and adds new ones. `is_taken` tests a service's name. Returns
-    /// what was skipped or could not be read.
+    /// Updates the known containers and adds new ones. `is_taken` tests a service's name, and
+    /// `is_missed` whether a reboot has stopped it. Returns what was skipped or could not be read.
     pub fn scan(
         &mut self,
         known: &mut Vec<Known>,
         is_taken: impl Fn(&str) -> bool,
+        is_missed: impl Fn(&str) -> bool,
         forget_after: Duration,
         now: Timestamp,
     ) -> Vec<String> {
@@ -108,7 +109,8 @@ impl Scanner {
         known.retain(|known| {
             known.missing_since.is_none_or(|since| {
                 let down_for = now.since(since);
-                down_for < forget_after && (down_for < REPLACEMENT_TIMEOUT || !is_withdrawn(known))
+                let may_return = down_for < REPLACEMENT_TIMEOUT || is_missed(&known.service);
+                down_for < forget_after && (may_return || !is_withdrawn(known))
             })
         });
         notes

@@ -2,15 +2,18 @@
 
 use hale_config::found::SYSLOG_FILES;
 use hale_config::{Config, TelemetryConfig};
+use hale_host::boot::{self, Phase};
 use hale_model::ledger::MAX_SERVICES;
 use hale_storage::data_dir::{self, DataDir};
 use hale_support::now;
 use hale_telemetry::discovery::applications::{Application, MAX_APPLICATIONS};
+use hale_telemetry::discovery::by_hand;
 use hale_telemetry::discovery::containers::{self, MAX_CONTAINERS};
 use hale_telemetry::discovery::scan::{self, Candidate, Listeners, Programs};
 use hale_telemetry::discovery::servers::Inventory;
 use hale_telemetry::sources::journal;
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -33,6 +36,7 @@ pub struct Discovery {
     inspected: Option<(Instant, Vec<Candidate>)>,
     listeners: Listeners,
     engines: containers::Scanner,
+    ports: by_hand::Scanner,
 }
 
 /// Returns whether a node discovers. One whose data an earlier version wrote must opt in, so that
@@ -65,6 +69,17 @@ impl Discovery {
 
     /// Finds what runs now and is not part of `configured`.
     pub fn scan(&mut self, configured: &Config) {
+        let before = self.inventory.clone();
+        self.inventory.note_boot(now());
+        self.scan_host(configured);
+
+        // What a shutdown stops was neither removed nor taken down.
+        if self.inventory != before && boot::phase() == Phase::Stopping {
+            self.inventory = before;
+        }
+    }
+
+    fn scan_host(&mut self, configured: &Config) {
         let candidates = scan::candidates();
         let is_current = |(at, known): &(Instant, Vec<Candidate>)| {
             *known == candidates && at.elapsed() < INSPECTION_INTERVAL
@@ -80,20 +95,23 @@ impl Discovery {
             self.notes = scan.notes;
             self.inspected = (!scan.is_incomplete).then(|| (Instant::now(), candidates));
         }
-        self.scan_applications(configured);
+        let programs = self.scan_applications(configured);
         let delay = configured.telemetry.forget_after.0;
         self.inventory.forget_removed(delay, now());
         self.scan_containers(configured);
+        self.scan_ports(configured);
+        self.inventory.review_boot(&programs, delay, now());
         // The journal and the file disappear for a moment during a restart or a rotation.
         let system_log = system_log(configured).or(self.system_log.take());
         self.system_log = system_log.filter(|_| !configured.has_system_log());
     }
 
-    fn scan_applications(&mut self, configured: &Config) {
-        let mut programs = Programs::scan();
+    fn scan_applications(&mut self, configured: &Config) -> Programs {
+        let mut programs = Programs::scan(&self.inventory.applications);
+        let reboot = &self.inventory.reboot;
         self.inventory
             .applications
-            .retain(|known| !programs.is_removed(known));
+            .retain(|known| !programs.is_removed(known) || reboot.concerns(known.name()));
         std::mem::take(&mut programs.notes)
             .into_iter()
             .for_each(|note| self.note(note));
@@ -108,10 +126,10 @@ impl Discovery {
             }
             Err(error) => self.note(format!("cannot list the running units: {error}")),
         }
-        // A worker must not displace a server at the limit.
+        // At the limit, a worker must not displace a server, nor a user's program the host's.
         self.inventory
             .applications
-            .sort_by_key(|application| application.is_worker);
+            .sort_by_key(|application| (application.is_users(), application.is_worker));
         let others = configured.local_services().len() + self.inventory.servers.len();
         let limit = MAX_APPLICATIONS.min(MAX_SERVICES.saturating_sub(others));
         let known = &mut self.inventory.applications;
@@ -121,6 +139,26 @@ impl Discovery {
                 "skipped {unit}: the limit is {limit} applications; configure it to have it watched"
             ));
         }
+        programs
+    }
+
+    fn scan_ports(&mut self, configured: &Config) {
+        let mut known = std::mem::take(&mut self.inventory.by_hand);
+        let inventory = &self.inventory;
+        let is_watched = |address: SocketAddr| {
+            let port = address.port();
+            let servers = inventory.servers.iter().flat_map(|k| &k.server.listens);
+            let applications = inventory.applications.iter().flat_map(|a| &a.listens);
+            let listener = Application {
+                listens: [address].into(),
+                ..Application::default()
+            };
+            servers.chain(applications).any(|own| own.port() == port)
+                || inventory.containers.iter().any(|k| k.ports.contains(&port))
+                || configured.covers_application(&listener)
+        };
+        self.ports.scan(&mut known, is_watched, now());
+        self.inventory.by_hand = known;
     }
 
     fn scan_containers(&mut self, configured: &Config) {
@@ -129,7 +167,10 @@ impl Discovery {
         taken.extend(configured.local_services().iter().map(ToString::to_string));
         let is_taken = |name: &str| taken.iter().any(|other| other == name);
         let delay = configured.telemetry.forget_after.0;
-        let mut notes = self.engines.scan(&mut known, is_taken, delay, now());
+        let is_missed = |name: &str| self.inventory.reboot.concerns(name);
+        let mut notes = self
+            .engines
+            .scan(&mut known, is_taken, is_missed, delay, now());
         known.retain(|container| !configured.covers_container(container));
         let limit = MAX_CONTAINERS.min(MAX_SERVICES.saturating_sub(taken.len()));
         for containers::Known { name, .. } in known.split_off(limit.min(known.len())) {
@@ -167,6 +208,12 @@ impl Discovery {
             .map(|a| a.name().to_owned())
     }
 
+    /// Returns the services of the kinds that release 0.12 did not discover.
+    pub(super) fn user_services(&self) -> impl Iterator<Item = String> {
+        let all = self.inventory.applications.iter();
+        all.filter(|a| a.is_users()).map(|a| a.name().to_owned())
+    }
+
     fn note(&mut self, note: String) {
         if !self.notes.contains(&note) {
             tracing::debug!("{note}");
@@ -176,23 +223,19 @@ impl Discovery {
 
     /// Returns the sections of a configuration file that watch everything that was found.
     pub fn sections(&self) -> Vec<Value> {
-        let servers = self.inventory.servers.iter();
-        let servers = servers.map(|known| known.server.sections(&known.name));
-        let applications = self
-            .inventory
-            .applications
-            .iter()
-            .map(Application::sections);
-        servers
-            .chain(applications)
-            .chain(
-                self.inventory
-                    .containers
-                    .iter()
-                    .map(containers::Known::sections),
-            )
-            .chain(self.system_log.clone())
-            .collect()
+        let inventory = &self.inventory;
+        let reboot = &inventory.reboot;
+        let servers = inventory.servers.iter();
+        let servers = servers.map(|k| reboot.adapt(&k.name, k.server.sections(&k.name)));
+        let applications = inventory.applications.iter();
+        let applications = applications.map(|a| reboot.adapt(a.name(), a.sections()));
+        let containers = inventory.containers.iter();
+        let containers = containers.map(|k| reboot.adapt(&k.service, k.sections()));
+        let by_hand = inventory.by_hand.iter().filter(|k| reboot.misses(&k.name));
+        let by_hand = by_hand.map(|k| reboot.adapt(&k.name, k.sections()));
+
+        let services = servers.chain(applications).chain(containers).chain(by_hand);
+        services.chain(self.system_log.clone()).collect()
     }
 
     /// Logs and stores the changes since `before`.

@@ -31,7 +31,11 @@ impl Node {
         loop {
             source.discovery.record(&recorded, &self.data);
             recorded.clone_from(&source.discovery);
-            let interval = self.config.current().telemetry.interval.0;
+            // A service gets its checks back as soon as it has started after a reboot.
+            let interval = match source.discovery.inventory.reboot.is_waiting() {
+                true => MIN_SCAN_INTERVAL,
+                false => self.config.current().telemetry.interval.0,
+            };
             let pause = tokio::time::sleep(interval.clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL));
             tokio::select! {
                 Some(()) = hangup.recv() => self.reload(&mut source).await,

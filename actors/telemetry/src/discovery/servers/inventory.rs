@@ -34,6 +34,12 @@ pub struct Inventory {
     /// The containers, in the same order.
     #[serde(default)]
     pub containers: Vec<crate::discovery::containers::Known>,
+    /// The servers that were started by hand. They are watched only if a reboot ends them.
+    #[serde(default)]
+    pub by_hand: Vec<crate::discovery::by_hand::Known>,
+    /// What has not started since the last reboot.
+    #[serde(default)]
+    pub reboot: crate::discovery::reboot::Reboot,
 }
 
 impl Inventory {
@@ -91,6 +97,11 @@ impl Inventory {
         self.applications.retain_mut(|application| {
             let since = application.missing_since.unwrap_or(now);
             application.missing_since = (!is_present(&application.unit)).then_some(since);
+            if application.missing_since.is_none() {
+                application.present_since.get_or_insert(now);
+            } else if !self.reboot.concerns(application.name()) {
+                application.present_since = None;
+            }
             !self.servers.iter().any(|known| {
                 known.name == application.name()
                     || known.server.unit.as_ref() == Some(&application.unit)
@@ -117,7 +128,8 @@ impl Inventory {
             let is_removed = || {
                 known.program.is_none()
                     && (hale_host::path::is_absent(&known.unit_file)
-                        || is_off(&known.unit, known.is_enabled))
+                        || is_masked(&known.unit)
+                        || known.is_enabled && !known.units().any(|unit| is_enabled(unit)))
             };
             let is_over = |since| now.since(since) >= delay || is_removed();
             !known.missing_since.is_some_and(is_over)

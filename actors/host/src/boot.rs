@@ -1,0 +1,116 @@
+//! The host's current boot, and what ended before the previous shutdown. Everything here blocks.
+
+use crate::facts::Target;
+use crate::journal::{Entry, Query};
+use crate::{Journal, Runner, Systemd, command, proc, systemd};
+use std::time::Duration;
+
+/// The setting in which discovery says why a service has not started since a reboot.
+pub const MISSING: &str = "missing_since_boot";
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_JOBS: usize = 64;
+/// The first of these to stop marks the beginning of a shutdown.
+const TARGETS: [&str; 3] = ["graphical.target", "multi-user.target", "timers.target"];
+
+/// Where the host is between its boot and its shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    /// systemd is still starting units.
+    Starting,
+    /// The boot is complete, or the host has no systemd to ask.
+    Running,
+    /// systemd is stopping all units.
+    Stopping,
+}
+
+/// Returns an ID of the boot. A container may have the kernel's ID, but has an init process of its own.
+pub fn id() -> Option<String> {
+    let kernel = proc::system::boot_id().ok()?;
+    let init = proc::of(1).stat().ok()?;
+    Some(format!("{kernel}-{}", init.started_ticks))
+}
+
+/// Returns the time since the boot.
+pub fn age() -> Duration {
+    let init = proc::of(1).stat();
+    init.map_or(Duration::MAX, |init| init.elapsed())
+}
+
+/// Asks systemd for the phase.
+pub fn phase() -> Phase {
+    if !systemd::is_booted() {
+        return Phase::Running;
+    }
+    let systemd = Systemd::new(Runner::isolated().timeout(TIMEOUT));
+    let state = command::block_on(Box::pin(systemd.system_state()));
+    match state.ok().and_then(Result::ok).as_deref() {
+        Some("initializing" | "starting") => Phase::Starting,
+        Some("stopping") => Phase::Stopping,
+        _ => Phase::Running,
+    }
+}
+
+/// Describes why a service with these settings is missing since a reboot, if it is.
+pub fn absence(target: &Target) -> Option<String> {
+    let why = target.text(MISSING)?;
+    Some(format!(
+        "it has not started since the reboot, because {why}"
+    ))
+}
+
+/// Returns whether a unit was stopped on request before the previous shutdown began, if the journal
+/// has kept that boot.
+pub fn was_stopped_before(unit: &str) -> Option<bool> {
+    let mut query = Query::latest(MAX_JOBS).matching(&["--boot=-1", "_PID=1"]);
+    for name in TARGETS.into_iter().chain([unit]) {
+        query = query.matching(&[&format!("UNIT={name}")]);
+    }
+    let query = query.matching(&["JOB_TYPE=start", "JOB_TYPE=stop"]);
+    let journal = Journal::new(Runner::isolated().timeout(TIMEOUT));
+    let jobs = command::block_on(Box::pin(journal.entries(&query, "UNIT,JOB_TYPE")));
+    ends_with_stop(&jobs.ok()?.ok()?, unit)
+}
+
+fn ends_with_stop(jobs: &[Entry], unit: &str) -> Option<bool> {
+    let is_own = |job: &Entry| job.field("UNIT") == Some(unit);
+    let is_stop = |job: &Entry| job.field("JOB_TYPE") == Some("stop");
+    let last = jobs.iter().rposition(is_own)?;
+    let (before, rest) = jobs.split_at(last);
+
+    // A target that was stopped earlier, as by `systemctl isolate`, has been followed by some start.
+    let mut stops = before.iter().rev().take_while(|job| is_stop(job));
+    let is_part_of_shutdown = stops.any(|job| !is_own(job));
+    Some(rest.first().is_some_and(is_stop) && !is_part_of_shutdown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_stop_is_deliberate_only_if_it_ended_before_the_shutdown_began() {
+        for (jobs, expected) in [
+            ("+timers +shop -shop -shop -timers", Some(true)),
+            ("+shop -shop", Some(true)),
+            ("+shop -timers -shop", Some(false)),
+            ("+shop -shop -timers -shop", Some(false)),
+            ("-shop +shop -timers", Some(false)),
+            ("-timers +shop -shop -timers", Some(true)),
+            ("+timers -timers", None),
+        ] {
+            let line = |job: &str| {
+                let kind = if job.starts_with('+') {
+                    "start"
+                } else {
+                    "stop"
+                };
+                json!({"UNIT": &job[1..], "JOB_TYPE": kind}).to_string()
+            };
+            let text = Vec::from_iter(jobs.split(' ').map(line)).join("\n");
+            let found = ends_with_stop(&Entry::parse_all(&text), "shop");
+            assert_eq!(found, expected, "{jobs}");
+        }
+    }
+}
