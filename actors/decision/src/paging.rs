@@ -254,7 +254,7 @@ impl<M: Clone> Pager<M> {
         settings: &Settings,
         is_held: impl Fn(&Incident) -> bool,
     ) -> Vec<Effect<M>> {
-        self.relate_recoveries();
+        self.relate_recoveries(now);
         let mut all = Vec::from_iter(self.incidents.values_mut());
         all.sort_by_key(|tracked| std::cmp::Reverse(tracked.incident.urgency));
         let (mut effects, mut deviations, mut is_disturbed) = (vec![], vec![], false);

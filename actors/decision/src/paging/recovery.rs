@@ -12,6 +12,7 @@
 //! | removed | an update, if it was announced; a page stays open |
 
 use super::outage::SENSOR_LAG;
+use super::rules::SETTLE_DELAY;
 use super::tracked::Tracked;
 use super::{Message, Pager, Report, Settings};
 use hale_model::diagnosis::Verdict;
@@ -58,9 +59,9 @@ pub(super) struct Recovery {
     verdict: Option<Verdict>,
     #[serde(skip)]
     examine_at: Option<Timestamp>,
-    /// A local service that failed with this one, and still does.
+    /// A local service that failed with this one, and when it was last seen to fail.
     #[serde(skip)]
-    failing_dependent: Option<ServiceName>,
+    failing_dependent: Option<(ServiceName, Timestamp)>,
     /// Another incident has shown that the service fails. That one pages, and has its own recovery.
     has_successor: bool,
 }
@@ -117,7 +118,7 @@ impl Recovery {
                 return is_futile.then(|| Conclusion::Removed(why.clone()));
             }
             (Verdict::Doubtful(why), _) => why.clone(),
-            (_, Some(dependent)) => format!("{dependent}, which failed with it, still fails"),
+            (_, Some((dependent, _))) => format!("{dependent}, which failed with it, still fails"),
             (Verdict::Serves, None) => return Some(Conclusion::Works),
             (Verdict::Works, None) => return (lasted >= period).then_some(Conclusion::Works),
         };
@@ -171,7 +172,7 @@ impl<M: Clone> Pager<M> {
     }
 
     /// Tells each recovery of the outages that last on this host.
-    pub(super) fn relate_recoveries(&mut self) {
+    pub(super) fn relate_recoveries(&mut self, now: Timestamp) {
         let failing = self.incidents.values().filter(|t| t.outage.is_lasting());
         let failing = Vec::from_iter(failing.map(|tracked| {
             let roots = tracked.grouping.link.iter().flat_map(|link| &link.path);
@@ -195,10 +196,15 @@ impl<M: Clone> Pager<M> {
             if let Some(recovery) = &mut tracked.recovery {
                 let own = &tracked.incident.service;
                 recovery.has_successor |= failing.iter().any(|(_, service, _)| service == own);
+
+                // A dependent must leave the alert first, or the message would list it as failing.
+                let recent = recovery.failing_dependent.take();
+                let recent = recent.filter(|(_, at)| *at <= now && now.since(*at) < SETTLE_DELAY);
                 recovery.failing_dependent = failing
                     .iter()
                     .filter(|(id, ..)| tracked.dependents.contains(id))
-                    .find_map(|(_, service, _)| service.clone());
+                    .find_map(|(_, service, _)| Some((service.clone()?, now)))
+                    .or(recent);
             }
         }
     }

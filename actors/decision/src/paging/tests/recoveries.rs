@@ -220,7 +220,7 @@ fn fix_behind_a_proxy(proxy_recovers_at: i64) -> Option<(i64, Option<String>)> {
 
 #[test]
 fn a_fix_waits_for_the_proxy_in_front_and_is_sent_with_a_doubt_if_that_keeps_failing() {
-    assert_eq!(fix_behind_a_proxy(20), Some((20, None)));
+    assert_eq!(fix_behind_a_proxy(20), Some((21, None)));
     let doubt = "proxy, which failed with it, still fails";
     assert_eq!(fix_behind_a_proxy(999), Some((95, Some(doubt.into()))));
 }
