@@ -135,8 +135,7 @@ async fn a_deploy_may_change_the_page_but_not_break_it() {
             WRONG,
         ),
         ("HTTP/1.1 200 OK\r\n\r\n<?php require 'app';", WRONG),
-        ("HTTP/1.1 500 X\r\n\r\n", erroring),
-        ("HTTP/1.1 503 X\r\n\r\n", WRONG),
+        ("HTTP/1.1 503 X\r\n\r\n", erroring),
         ("HTTP/1.1 404 X\r\n\r\n", missing),
         ("HTTP/1.1 401 X\r\n\r\n", None),
     ] {
@@ -355,6 +354,31 @@ fn a_hang_leads_to_a_restart_only_if_no_other_address_may_serve() {
         }
         let kind = service.failure(|_| true, false).map(|failure| failure.kind);
         assert_eq!(kind, Some(expected), "{probes:?} {is_store}");
+    }
+}
+
+#[test]
+fn neither_a_maintenance_page_nor_a_dropped_probe_beside_served_clients_leads_to_a_restart() {
+    use FailureKind::{HttpStatus, Reset, WrongAnswer};
+    for (kind, status, serves_clients, expected) in [
+        (HttpStatus, Some(500), false, HttpStatus),
+        (HttpStatus, Some(503), false, WrongAnswer),
+        (Reset, None, false, Reset),
+        (Reset, None, true, WrongAnswer),
+    ] {
+        let mut service = Service::default();
+        service.settings.port = Some(1);
+        service.survey = Some(Arc::new(Survey::of_ports(&[1], false)));
+        let address = Address::Tcp(([127, 0, 0, 1], 1).into());
+        let record = service.records.entry(address).or_default();
+        let question = Question::new(Protocol::Http, false);
+        record.pass(question, Default::default(), false);
+
+        let mut failure = Failure::new(kind, "it fails");
+        failure.status = status;
+        record.differ((Severity::Fault, failure), Instant::now(), Instant::now());
+        let found = service.failure(|_| true, serves_clients).unwrap();
+        assert_eq!(found.kind, expected, "{kind:?} {status:?}");
     }
 }
 
