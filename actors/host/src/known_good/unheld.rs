@@ -219,7 +219,7 @@ fn installed_at(plugin: &Resolved) -> Option<Timestamp> {
     if layout::name(&path).starts_with(['.', '_']) {
         return None;
     } else if own.is_symlink() {
-        // An overlay file system creates a link anew when its owner changes.
+        // An overlay file system recreates a link when its owner changes.
         return Some(modified_at(own));
     } else if !own.is_dir() {
         return is_code(&path).then(|| written_at(own));
