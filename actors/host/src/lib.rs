@@ -17,8 +17,8 @@ pub mod credentials;
 mod error;
 pub mod facts;
 pub mod files;
-mod fstab;
 pub mod foreground;
+mod fstab;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod health;

@@ -215,7 +215,53 @@ pub(crate) fn has_recovered(service: &str) -> bool {
         .is_some_and(|at| at.elapsed() < 3 * TTL)
 }
 
-/// Returns whether it has begun to, so that its state must not be recorded as good.
+/// Returns whether it has begun to, so that its state must not be recorded as good. Failures in a
+/// proxy's log cast doubt on its upstream too.
 pub fn is_in_doubt(service: &str) -> bool {
-    !findings(service).is_empty() || signs::has_deviation(service) || answers::is_in_doubt(service)
+    shows_trouble(service) || !findings(service).is_empty() || fails_behind_proxy(service)
+}
+
+/// Returns whether its proxy logs status 500. A FastCGI server's errors are in no other log.
+fn fails_behind_proxy(service: &str) -> bool {
+    let services = lock(&SERVICES);
+    let proxy = services.get(service).and_then(|own| own.proxy.as_ref());
+    let finding = proxy.and_then(|proxy| services.get(proxy)?.finding.as_ref());
+    finding
+        .filter(|finding| finding.at.elapsed() < TTL)
+        .is_some_and(|finding| finding.failure.as_ref().and_then(|f| f.status) == Some(500))
+}
+
+/// Returns whether a service's own evidence shows trouble, as opposed to its proxy's suspicion.
+pub(crate) fn shows_trouble(service: &str) -> bool {
+    let is_current = |finding: &Finding| finding.at.elapsed() < TTL;
+    let has_logged = lock(&SERVICES)
+        .get(service)
+        .is_some_and(|shared| shared.finding.as_ref().is_some_and(is_current));
+
+    has_logged
+        || findings(service).iter().any(Option::is_some)
+        || signs::has_deviation(service)
+        || answers::is_in_doubt(service)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_in_a_proxys_log_cast_doubt_on_both_but_do_not_blame_the_upstream() {
+        let finding = Finding {
+            at: Instant::now(),
+            service: "doubted-app".into(),
+            failure: None,
+        };
+        let proxy = Shared {
+            finding: Some(finding),
+            ..Shared::default()
+        };
+        lock(&SERVICES).insert("doubted-proxy".into(), proxy);
+
+        assert!(is_in_doubt("doubted-proxy") && is_in_doubt("doubted-app"));
+        assert!(shows_trouble("doubted-proxy") && !shows_trouble("doubted-app"));
+    }
 }

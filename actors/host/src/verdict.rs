@@ -67,7 +67,9 @@ async fn read(facts: &Facts, period: Duration) -> Result<Verdict, ReadError> {
 fn of_unit(unit: &Unit) -> Option<Verdict> {
     let name = &unit.name;
     if unit.loops_behind_socket() && !unit.is_down() {
-        return Some(Verdict::Doubtful(format!("{name} has just failed several times")));
+        return Some(Verdict::Doubtful(format!(
+            "{name} has just failed several times"
+        )));
     }
     if unit.is_job || unit.is_active {
         return None;

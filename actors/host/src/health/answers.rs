@@ -114,7 +114,7 @@ pub(crate) fn tend(target: &Target, main: Option<i32>, upstream: Option<&str>) {
     let is_down = served::is_down(name);
     let is_in_doubt = served::is_in_doubt(name);
     let is_upstream_failing =
-        upstream.is_some_and(|u| served::is_down(u) || served::is_in_doubt(u));
+        upstream.is_some_and(|u| served::is_down(u) || served::shows_trouble(u));
 
     let (deviation, relays) = with_service(name, |service| {
         service.watch(target);

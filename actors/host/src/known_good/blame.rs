@@ -101,8 +101,10 @@ pub(crate) struct Fault {
 /// Why a change counts as the cause.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Tie {
-    /// Not yet redacted.
-    pub(crate) evidence: String,
+    /// What Hale says, which no mask may alter.
+    pub(crate) statement: String,
+    /// The text that follows it, such as the service's error. Not yet redacted.
+    pub(crate) quote: String,
     /// Whether the product's own test shows it.
     pub(crate) is_tested: bool,
     /// Why a person must confirm it, whatever the service's settings allow.
@@ -110,9 +112,14 @@ pub(crate) struct Tie {
 }
 
 impl Tie {
-    fn new(evidence: impl Into<String>) -> Self {
+    fn quoting(line: &str) -> Self {
+        Self::new("", line)
+    }
+
+    fn new(statement: &str, quote: &str) -> Self {
         Self {
-            evidence: evidence.into(),
+            statement: statement.into(),
+            quote: quote.into(),
             is_tested: false,
             doubt: None,
         }
@@ -174,7 +181,7 @@ pub(crate) fn ties(suspects: &[Suspect], fault: &Fault) -> Vec<Option<Tie>> {
         let (lead, tie) = pairs.find(|(lead, tie)| tie.is_some() && suspect.belongs_to(lead))?;
         Some(Tie {
             doubt: tie.as_ref()?.doubt,
-            ..Tie::new(format!("it changed together with {}", lead.change.subject))
+            ..Tie::new("it changed together with ", &lead.change.subject)
         })
     };
     let pairs = suspects.iter().zip(&direct);
@@ -190,7 +197,7 @@ fn named(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     if matches!(change.part, Part::Permissions | Part::Directory) {
         let mut lines = suspect.errors(fault).chain(tested);
         let line = lines.find(|line| !fault.is_isolated && mention::of_place(suspect, line))?;
-        return Some(Tie::new(line).doubted_if(!fault.is_failing, "its checks still pass"));
+        return Some(Tie::quoting(line).doubted_if(!fault.is_failing, "its checks still pass"));
     }
     if !suspect.is_content() || change.state == State::Good {
         return None;
@@ -209,7 +216,7 @@ fn named(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
             && (mention::of_content(suspect, line)
                 || is_code && Meaning::NoModuleOrDevice.matches(line))
     };
-    let tie = Tie::new(suspect.errors(fault).find(names)?);
+    let tie = Tie::quoting(suspect.errors(fault).find(names)?);
     // A service may read its configuration again at any time, but not its code.
     let is_unloaded = is_code && change.state == State::Pending;
     (!is_unloaded && !fault.is_explained_by_the_host())
@@ -236,7 +243,7 @@ fn implied(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> {
         (true, true) => "the error does not show which change is the cause",
         (true, false) => "the service's account may still have access to the path",
     };
-    Some(Tie::new(line).doubted_if(!is_blocked || has_rival, doubt))
+    Some(Tie::quoting(line).doubted_if(!is_blocked || has_rival, doubt))
 }
 
 /// The test rejects the configuration without naming a changed file.
@@ -250,7 +257,7 @@ fn rejected(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
 fn test_failed(output: &str) -> Tie {
     Tie {
         is_tested: true,
-        ..Tie::new(format!("the configuration test fails: {output}"))
+        ..Tie::new("the configuration test fails: ", output)
     }
 }
 
@@ -290,9 +297,7 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
         Some(detail) => detail.to_owned(),
         None => format!(": {error}"),
     };
-    let tie = Tie::new(format!(
-        "it has failed ever since it loaded this change{detail}"
-    ));
+    let tie = Tie::new("it has failed ever since it loaded this change", &detail);
     Some(
         tie.doubted_if(is_late, "it first failed before it loaded the change")
             .doubted_if(
@@ -316,7 +321,7 @@ fn locked_out(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     let is_own = fault.is_failing && is_unexplained && !fault.is_isolated && !fault.has_lost_peer;
     (is_own && fault.is_running && suspect.locks_out && suspect.change.state != State::Good).then(
         || {
-            Tie::new("the service's account has lost access to it")
+            Tie::new("the service's account has lost access to it", "")
                 .doubted_if(true, "no error names the path")
         },
     )
@@ -332,8 +337,11 @@ fn fails_clients(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie>
         && !fault.is_explained_by_the_host()
         && suspect.is_loaded())
     .then(|| {
-        Tie::new("its clients have failed ever since it loaded this change")
-            .doubted_if(true, "no error names the change")
+        Tie::new(
+            "its clients have failed ever since it loaded this change",
+            "",
+        )
+        .doubted_if(true, "no error names the change")
     })
 }
 
@@ -357,7 +365,7 @@ fn failed_later(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> 
             && (mention::of_content(suspect, line) || is_in_code && is_in_frames)
     };
     let line = suspect.errors(fault).find(points)?;
-    let tie = Tie::new(format!("a restart has not helped: {line}"));
+    let tie = Tie::new("a restart has not helped: ", line);
     (is_own && !fault.is_explained_by_the_host())
         .then(|| tie.doubted_if(true, "the service passed its checks after the change"))
 }
@@ -373,7 +381,10 @@ fn relapsed(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> {
     };
     let last = all.iter().filter(counts).map(|one| one.change.at).max()?;
     let is_own = fault.is_failing && !fault.has_lost_peer && !fault.is_explained_by_the_host();
-    let tie = Tie::new("the fault has returned after a fix, and this was the last change");
+    let tie = Tie::new(
+        "the fault has returned after a fix, and this was the last change",
+        "",
+    );
     (is_own && counts(&suspect) && suspect.change.at == last)
         .then(|| tie.doubted_if(true, "the service passed its checks after the change"))
 }

@@ -65,6 +65,8 @@ pub struct Mask {
     /// Texts and their replacements, longest first.
     replacements: BTreeMap<(Reverse<usize>, String), String>,
     parts: Parts,
+    /// The service's name, which every message shows anyway.
+    service: String,
 }
 
 /// Who wrote a text.
@@ -73,27 +75,6 @@ enum Author {
     Service,
     /// Hale, which may quote the service.
     Hale,
-}
-
-/// Replaces the ranges of a text that may quote a secret.
-fn replace(
-    text: &str,
-    author: Author,
-    ranges: impl IntoIterator<Item = Range<usize>>,
-    shown: &str,
-) -> String {
-    let mut masked = String::new();
-    let mut end = 0;
-    for range in ranges {
-        let is_coincidence = context::is_word_in_path(text, &range)
-            || context::is_in_module_name(text, &range)
-            || author == Author::Hale && context::is_word_in_phrase(text, &range);
-        if !is_coincidence {
-            masked.extend([&text[end..range.start], shown]);
-            end = range.end;
-        }
-    }
-    masked + &text[end..]
 }
 
 impl Mask {
@@ -125,10 +106,33 @@ impl Mask {
                 let found = text
                     .match_indices(secret)
                     .map(|(at, _)| at..at + secret.len());
-                text = replace(&text, author, found, shown);
+                text = self.replace(&text, author, found, shown);
             }
         }
-        replace(&text, author, self.parts.find(&text), MASK)
+        self.replace(&text, author, self.parts.find(&text), MASK)
+    }
+
+    /// Replaces the ranges of a text that may quote a secret.
+    fn replace(
+        &self,
+        text: &str,
+        author: Author,
+        ranges: impl IntoIterator<Item = Range<usize>>,
+        shown: &str,
+    ) -> String {
+        let mut masked = String::new();
+        let mut end = 0;
+        for range in ranges {
+            let is_coincidence = context::is_word_in_path(text, &range)
+                || context::is_in_module_name(text, &range)
+                || context::is_in_name(text, &range, &self.service)
+                || author == Author::Hale && context::is_word_in_phrase(text, &range);
+            if !is_coincidence {
+                masked.extend([&text[end..range.start], shown]);
+                end = range.end;
+            }
+        }
+        masked + &text[end..]
     }
 
     fn mask_strings(&self, value: &mut Value, author: Author) {
@@ -217,6 +221,7 @@ impl Mask {
     /// Reads the files as they are now and as they were. This blocks.
     fn read(store: &Store, service: &ServiceName, snapshot: &Snapshot) -> (Self, Watch) {
         let (mut mask, scan) = (Self::default(), scan_with_environment(snapshot));
+        mask.service = service.to_string();
         let mut files = Vec::from_iter(&scan.state.files);
         // An error most likely quotes a changed file, so the limit must not drop those.
         files.sort_by_key(|(path, _)| snapshot.has_same_file(&scan.state, path));

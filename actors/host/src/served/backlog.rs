@@ -91,6 +91,11 @@ impl Backlog {
     /// Describes a backlog that grows, which may not have lasted long enough for a failure.
     pub(super) fn deviation(&self) -> Option<String> {
         let (name, length) = self.growing()?;
+
+        // Another application's key may hold the ID of a session or the address of a client.
+        let is_id = |part: &str| !self.are_own && part.contains(|c: char| c.is_ascii_digit());
+        let parts = name.split(':').map(|p| if is_id(p) { "*" } else { p });
+        let name = Vec::from_iter(parts).join(":");
         let name = String::from_iter(name.escape_debug().take(MAX_NAME_CHARS));
         Some(format!(
             "it takes no jobs, and {length} wait in its queue {name}"
@@ -122,6 +127,15 @@ mod tests {
 
     fn jobs(length: u64) -> Lengths {
         [("jobs".to_owned(), length)].into()
+    }
+
+    #[test]
+    fn a_key_that_may_not_be_a_queue_is_named_without_its_ids() {
+        let mut backlog = Backlog::default();
+        first_failure(&mut backlog, |second| {
+            Activity::IdleAmong([("cart:f81d4fae".to_owned(), second)].into())
+        });
+        assert!(backlog.deviation().unwrap().ends_with("queue cart:*"));
     }
 
     #[test]

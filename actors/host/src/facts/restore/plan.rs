@@ -51,10 +51,8 @@ impl Planner<'_> {
                 continue;
             };
             let errors = self.errors(&tie);
-            let evidence = excerpt(&without_private_values(
-                self.mask.apply(&tie.evidence),
-                suspects,
-            ));
+            let quote = without_private_values(self.mask.apply(&tie.quote), suspects);
+            let evidence = excerpt(&format!("{}{quote}", tie.statement));
             let mut change = Change {
                 evidence: Some(evidence),
                 ..suspect.change.clone()
@@ -194,7 +192,7 @@ impl Planner<'_> {
             .iter()
             .flat_map(|output| output.lines());
         let logged = self.fault.errors.iter().map(|(_, text)| text.as_str());
-        tie.evidence.lines().chain(tested).chain(logged).collect()
+        tie.quote.lines().chain(tested).chain(logged).collect()
     }
 
     /// Returns the newest version that may work, and the number of newer ones.

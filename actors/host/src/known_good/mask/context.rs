@@ -32,6 +32,12 @@ pub(in crate::known_good) fn is_in_module_name(text: &str, found: &Range<usize>)
     INTRODUCTION.matches(&text[from..name.start]) && shapes::is_module(&text[name])
 }
 
+/// Returns whether a match lies within an occurrence of a name.
+pub(super) fn is_in_name(text: &str, found: &Range<usize>, name: &str) -> bool {
+    let surrounds = |(at, _)| at <= found.start && found.end <= at + name.len();
+    !name.is_empty() && text.match_indices(name).any(surrounds)
+}
+
 /// Returns whether a match is only a piece of an ordinary word, as `onnect` is in `connection`.
 pub(super) fn is_within_word(text: &str, found: &Range<usize>) -> bool {
     let word = widened(text, found, char::is_alphanumeric);

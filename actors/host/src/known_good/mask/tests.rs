@@ -240,3 +240,20 @@ fn the_names_of_modules_and_variables_stay_readable() {
     assert_eq!(mask.apply("bad password 'gazette'"), "bad password '***'");
     assert_eq!(mask.apply("module 'Zq8xT3vLm9Rw'"), "module '***'");
 }
+
+#[test]
+fn a_secret_does_not_garble_the_name_of_its_service() {
+    let mut mask = Mask {
+        service: "ada-till-77x".into(),
+        ..Mask::default()
+    };
+    mask.learn(
+        Path::new("/etc/a.conf"),
+        Part::Configuration,
+        "password = till-77x",
+    );
+    assert_eq!(
+        mask.apply("ada-till-77x: bad password till-77x"),
+        "ada-till-77x: bad password ***"
+    );
+}
