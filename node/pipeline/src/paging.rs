@@ -195,8 +195,8 @@ impl Context {
             })
     }
 
-    /// Returns whether a message would page again only because a routine fix has not helped. Nobody
-    /// chose that run, and it leaves nothing half done.
+    /// Returns whether a message would page again only because a routine fix has not helped. No
+    /// operator chose that run, and it leaves nothing half done.
     fn is_useless_fix(&self, message: &Message<Activity>) -> bool {
         let Some(Activity::Ended(run)) = &message.content else {
             return false;

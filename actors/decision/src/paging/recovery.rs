@@ -52,7 +52,7 @@ pub(super) struct Recovery {
     /// Since when every verdict has been a failure.
     failing_since: Option<Timestamp>,
     result: Option<Conclusion>,
-    /// The driver has been told that the end of the incident was no recovery.
+    /// The driver has been notified that the end of the incident was no recovery.
     is_disproved: bool,
     /// A restart of the node makes it obsolete.
     #[serde(skip)]
@@ -338,7 +338,7 @@ impl<M: Clone> Tracked<M> {
         Some(self.doubtful_fix(fix, doubt))
     }
 
-    /// Describes a successful run without closing the alert, because every change must be told.
+    /// Describes a successful run without closing the alert, because every change must be reported.
     fn doubtful_fix(&self, fix: Report<M>, doubt: &str) -> Message<M> {
         Message {
             doubt: Some(doubt.to_owned()),

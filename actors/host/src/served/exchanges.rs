@@ -18,7 +18,7 @@ const MAX_LEVEL: u8 = 70;
 const LESS: usize = 2;
 const FAR_LESS: usize = 8;
 const MAX_CLIENTS: usize = 512;
-/// A client that waits this long for a reply has waited in vain, or is polling.
+/// A client that waits this long for a reply has timed out, or is polling.
 pub(super) const MIN_WAIT: Duration = Duration::from_secs(1);
 /// The waits among prompt replies that show long polls, or a protocol without replies.
 const MIN_USUAL_WAITS: u16 = 3;

@@ -25,6 +25,12 @@ pub(crate) struct X509 {
     pub(crate) is_version_1: bool,
 }
 
+/// Returns a certificate without the settings that OpenSSL appends to a trusted one.
+pub(crate) fn without_trust_settings(der: &[u8]) -> Option<Vec<u8>> {
+    let first = AnyRef::decode(&mut der::SliceReader::new(der).ok()?).ok()?;
+    first.to_der().ok()
+}
+
 impl X509 {
     pub(crate) fn parse(der: &[u8]) -> Option<Self> {
         let body = Certificate::from_der(der).ok()?.tbs_certificate;

@@ -77,7 +77,7 @@ fn a_doubt_delays_the_end_of_a_page_and_a_removal_does_not_end_it() {
 }
 
 #[test]
-fn every_run_is_told_even_if_the_fault_returns_or_another_run_follows() {
+fn every_run_is_reported_even_if_the_fault_returns_or_another_run_follows() {
     check_with(
         &[(0, WORKS), (14, FAIL), (15, ESCALATE)],
         &RESTART,

@@ -1,8 +1,7 @@
 //! Reads the certificates and keys of PEM files, in the forms that OpenSSL accepts (RFC 7468).
 
+use crate::tls::x509;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-use x509_cert::der::asn1::AnyRef;
-use x509_cert::der::{Decode, Encode, SliceReader};
 
 /// Returns the text without byte order marks, of which joined files have several, and with one
 /// label for all certificates.
@@ -15,11 +14,8 @@ fn normalized(pem: &[u8]) -> String {
 
 /// Returns the first `limit` certificates.
 pub(crate) fn certificates(pem: &[u8], limit: usize) -> Vec<CertificateDer<'static>> {
-    // OpenSSL appends its trust settings to a trusted certificate.
-    let without_settings = |der: CertificateDer<'_>| {
-        let first = AnyRef::decode(&mut SliceReader::new(&der).ok()?).ok()?;
-        Some(CertificateDer::from(first.to_der().ok()?))
-    };
+    let without_settings =
+        |der: CertificateDer<'_>| Some(x509::without_trust_settings(&der)?.into());
     let text = normalized(pem);
     let sections = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
     sections.filter_map(without_settings).take(limit).collect()

@@ -89,7 +89,7 @@ impl Link {
     }
 }
 
-/// Returns the queues that are consumed from these addresses, and the known ones that nobody consumes.
+/// Returns the queues that are consumed from these addresses, and the known ones without a consumer.
 fn own_queues(output: &str, addresses: &[&str], known: &Lengths) -> Result<Lengths, ReadError> {
     let line = output.lines().find(|line| line.starts_with('{'));
     let report: Report = serde_json::from_str(line.unwrap_or_default())

@@ -266,7 +266,7 @@ fn impatient_crawlers_are_no_deviation() {
 }
 
 #[test]
-fn clients_that_wait_in_vain_are_a_fault_if_the_log_has_durations() {
+fn clients_that_give_up_waiting_are_a_fault_if_the_log_has_durations() {
     let hang = |r: &mut Request| {
         r.status = ABANDONED;
         r.seconds = Some(4.0);

@@ -3,7 +3,6 @@
 use hale_host::served::{Learned, Watch};
 use hale_model::ServiceName;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -29,7 +28,7 @@ pub(super) struct Memory {
 
 fn read(path: &Path) -> io::Result<Stored> {
     let mut bytes = vec![];
-    File::open(path)?
+    hale_host::path::open(path)?
         .take(MAX_FILE_BYTES)
         .read_to_end(&mut bytes)?;
     Ok(serde_json::from_slice(&bytes)?)
