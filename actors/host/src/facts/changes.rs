@@ -38,8 +38,9 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
         items.sort_by_key(|change| (change.state == State::Good, Reverse(change.at)));
     }
 
+    // What a tie quotes has been masked already, and the rest is Hale's own statement.
     for evidence in items.iter_mut().filter_map(|item| item.evidence.as_mut()) {
-        *evidence = hale_model::redact::output(&mask.apply(evidence)).into_owned();
+        *evidence = hale_model::redact::output(evidence).into_owned();
     }
     Ok(Some(Changes {
         known_good_at: snapshot.taken_at,

@@ -17,6 +17,9 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(2);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// A difference counts once all probes have shown it for this long.
 const CONFIRMATION_PERIOD: Duration = Duration::from_secs(10);
+/// The same for a proxy's status 503, which is how maintenance is announced. A fault in its access log
+/// must last as long.
+const MAINTENANCE_PERIOD: Duration = Duration::from_secs(40);
 /// After these times, a deviation and a suspect answer are the norm.
 const DEVIATION_PERIOD: Duration = Duration::from_secs(180);
 pub(super) const SUSPECT_PERIOD: Duration = Duration::from_hours(1);
@@ -72,6 +75,7 @@ pub(super) struct Record {
     pub(super) has_answered: bool,
     /// Whether regular probes would keep a service running that exits when it is idle.
     pub(super) is_on_demand: bool,
+    pub(super) is_proxy: bool,
     /// Whether the current trouble has been tested for a switch to or from TLS.
     pub(super) has_tried_switch: bool,
     /// The attempts to learn that have failed in a row.
@@ -174,13 +178,17 @@ impl Record {
         });
 
         let since = earlier.as_ref().map_or(began_at, |earlier| earlier.since);
+        let period = match self.is_proxy && failure.status == Some(503) {
+            true => MAINTENANCE_PERIOD,
+            false => CONFIRMATION_PERIOD,
+        };
         self.trouble = Some(Trouble {
             severity,
             failure,
             since,
             is_excused: false,
             is_confirmed: earlier
-                .is_some_and(|earlier| earlier.is_confirmed || now - since >= CONFIRMATION_PERIOD),
+                .is_some_and(|earlier| earlier.is_confirmed || now - since >= period),
         });
     }
 
@@ -230,6 +238,23 @@ mod tests {
         );
         assert!(!differ(&mut record, 40, 40) && !differ(&mut record, 44, 44));
         assert!(differ(&mut record, 48, 52));
+    }
+
+    #[test]
+    fn only_a_proxys_status_503_must_last_longer() {
+        let origin = Instant::now();
+        for (is_proxy, status, expected) in [(true, 503, 40), (true, 500, 10), (false, 503, 10)] {
+            let mut record = proven(Answer::default());
+            record.is_proxy = is_proxy;
+            let confirmed_at = (0..100).find(|second| {
+                let at = origin + Duration::from_secs(*second);
+                let mut failure = wrong("no");
+                failure.status = Some(status);
+                record.differ((Severity::Fault, failure), at, at);
+                record.failure().unwrap().is_confirmed
+            });
+            assert_eq!(confirmed_at, Some(expected), "{is_proxy} {status}");
+        }
     }
 
     #[test]

@@ -124,6 +124,7 @@ impl Service {
         for address in survey.open.keys() {
             let record = self.records.entry(address.clone()).or_default();
             record.is_on_demand = survey.is_on_demand;
+            record.is_proxy = survey.is_proxy;
             record.is_stale |= record.closed_at.take().is_some();
         }
         self.survey = Some(survey);

@@ -45,11 +45,12 @@ pub(super) fn is_within_word(text: &str, found: &Range<usize>) -> bool {
 }
 
 /// Returns whether a match is an ordinary word beside another, as in `connection refused`. A parser
-/// sets off what it quotes with punctuation.
+/// sets off what it quotes with punctuation, while Hale writes the names of its checks in backticks.
 pub(super) fn is_word_in_phrase(text: &str, found: &Range<usize>) -> bool {
     let before = text[..found.start].strip_suffix(' ');
     let after = text[found.end..].strip_prefix(' ');
-    let has_neighbor = before.is_some_and(|text| text.ends_with(char::is_alphanumeric))
+    let has_neighbor = before
+        .is_some_and(|text| text.ends_with(|c: char| c.is_alphanumeric() || c == '`'))
         || after.is_some_and(|text| text.starts_with(char::is_alphanumeric));
     has_neighbor && shapes::is_prose(&text[found.clone()])
 }

@@ -257,3 +257,12 @@ fn a_secret_does_not_garble_the_name_of_its_service() {
         "ada-till-77x: bad password ***"
     );
 }
+
+#[test]
+fn a_word_after_the_name_of_a_check_stays_in_hales_statement() {
+    let mut mask = Mask::default();
+    mask.parts.learn("k9failed2");
+    let text = "the check `is_up` failed";
+    assert_eq!(mask.apply_to_statement(text), text);
+    assert_eq!(mask.apply(text), "the check `is_up` ***");
+}
