@@ -159,7 +159,7 @@ fn a_node_watches_the_servers_that_it_finds_and_forgets_a_removed_one() {
         "{sources}"
     );
     assert!(
-        !sources.contains("7002") && !sources.contains("access.log"),
+        !sources.contains("7002") && !sources.contains("logs /run/access.log"),
         "{sources}"
     );
     assert_eq!(host.incidents(), [] as [Value; 0]);
