@@ -24,9 +24,9 @@ pub fn hide_expressions(text: &str) -> String {
 /// operators, but none of its variables, and have words that follow each other without one.
 fn is_expression(code: &str) -> bool {
     const OPERATORS: [&str; 9] = ["==", "!=", "&&", "||", "<", ">", "(", " in [", "result."];
-    const VARIABLES: [&str; 11] = [
+    const VARIABLES: [&str; 12] = [
         "checks", "facts", "incident", "item", "params", "result", "secret", "service", "steps",
-        "tags", "target",
+        "tags", "target", "with",
     ];
 
     let outside_strings = String::from_iter(code.split(['\'', '"']).step_by(2));

@@ -138,7 +138,7 @@ mod tests {
     fn steps() -> Vec<PlannedStep> {
         let step = |phase: &str, name: &str, status: Option<&str>, conditional: bool| {
             json!({
-                "phase": phase, "name": name, "kind": "command", "does": "`a.b > 0` is false",
+                "phase": phase, "name": name, "kind": "command", "does": "`facts.b > 0` is false",
                 "status": status, "conditional": conditional,
             })
         };
@@ -172,6 +172,9 @@ mod tests {
         );
         out.verbose = true;
         let all = table(&steps(), &out).lines(&out).concat();
-        assert!(all.contains("skipped") && all.contains("a.b > 0"), "{all}");
+        assert!(
+            all.contains("skipped") && all.contains("facts.b > 0"),
+            "{all}"
+        );
     }
 }

@@ -14,8 +14,6 @@ use std::time::{Duration, Instant};
 pub(super) const TIMEOUT: Duration = Duration::from_secs(4);
 /// A slower answer is too expensive for a probe, and too close to the timeout.
 const MAX_USUAL_TIME: Duration = Duration::from_millis(1500);
-/// A plain server with one worker waits for more of a TLS greeting, and blocks other clients.
-const SWITCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many names of the host's sites are tried.
 const MAX_TRIED_NAMES: usize = 2;
 
@@ -157,7 +155,7 @@ impl Visit {
         let exchange = self.exchange(question.clone(), Some(usual.clone()));
         let mut result = exchange.run(timeout).await;
         let took = began_at.elapsed();
-        if let Some(switched) = Box::pin(self.try_switch(&exchange, &result)).await {
+        if let Some(switched) = Box::pin(self.try_switch(&exchange, &result, timeout)).await {
             question.is_tls = !question.is_tls;
             result = Ok(switched);
         }
@@ -208,6 +206,7 @@ impl Visit {
         &self,
         exchange: &Exchange,
         result: &Result<Answer, Failure>,
+        timeout: Duration,
     ) -> Option<Answer> {
         use FailureKind::{Handshake, NotHttp, Reset};
         let is_misunderstood = match result {
@@ -232,7 +231,7 @@ impl Visit {
 
         let mut switched = exchange.clone();
         switched.question.is_tls = !exchange.question.is_tls;
-        switched.run(SWITCH_TIMEOUT).await.ok()
+        switched.run(timeout).await.ok()
     }
 }
 
