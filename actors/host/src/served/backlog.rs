@@ -158,6 +158,7 @@ mod tests {
             ("others consume", |s| Activity::Idle(jobs(s % 20 / 5)), None),
             ("a log grows", |s| Activity::IdleAmong(jobs(9000 + s)), None),
         ];
+
         for (name, activity, expected) in rows {
             assert_eq!(
                 first_failure(&mut Backlog::default(), activity),

@@ -194,6 +194,7 @@ mod tests {
             };
             exchange(&totals).map(|exchange| exchange.reply)
         };
+
         assert_eq!(reply(1, 40, 5, 5), None, "a check that only connects");
         assert_eq!(
             reply(90, 500, 60_000, 60_000),
@@ -202,6 +203,7 @@ mod tests {
         );
         assert_eq!(reply(90, 500, 0, 9000), Some(Reply::Prompt), "a goodbye");
         assert_eq!(reply(90, 500, 30_000, 0), Some(Reply::Late), "a long poll");
+
         assert_eq!(reply(90, 1, 4000, 4000), Some(Reply::Missing));
         assert_eq!(
             reply(90, 0, 9000, 0),

@@ -97,6 +97,8 @@ impl Answer {
                     status: Some(status),
                     ..Failure::new(FailureKind::HttpStatus, message)
                 };
+
+                // Only a site's front page must exist.
                 match is_site {
                     true => (Severity::Suspect, failure),
                     false => (Severity::Deviation, failure),

@@ -62,6 +62,7 @@ impl Variable {
                 "request_time" => Self::Duration(1.0),
                 _ => Self::Other,
             },
+
             Dialect::Apache => match (name, argument) {
                 ("s", _) => Self::Status,
                 ("r", _) => Self::Request,
@@ -76,6 +77,7 @@ impl Variable {
                 ("X", _) => Self::Ending,
                 _ => Self::Other,
             },
+
             Dialect::Haproxy => match name {
                 "ST" => Self::Status,
                 "r" => Self::Request,
@@ -119,6 +121,7 @@ impl Variable {
                 fields.target = value;
                 value.contains('/') || value == "*"
             }
+
             Self::Client => {
                 fields.client = value;
                 is_client(value)
@@ -132,6 +135,7 @@ impl Variable {
                 fields.seconds = value.parse::<f32>().ok().map(|count| count * unit);
                 fields.seconds.is_some() || is_number()
             }
+
             Self::Ending => {
                 fields.ending = value;
                 value.len() <= 4

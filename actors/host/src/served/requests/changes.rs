@@ -91,16 +91,19 @@ impl Changes {
                     exceptions: (0, 0),
                     usual_rate: self.usual.0 / self.usual.1.max(1.0),
                 });
+
                 let count = &mut episode.changed[change as usize];
                 *count = count.saturating_add(1);
                 episode.changed_at = now;
                 episode.exceptions.1 = 0;
             }
+
             Answer::Served(changed_at) => {
                 self.served += weight;
                 let Some(episode) = &mut self.episode else {
                     return;
                 };
+
                 episode.served.0 = episode.served.0.saturating_add(1);
                 episode.served.1 += weight;
                 if changed_at.is_some_and(|at| at >= episode.since) {
