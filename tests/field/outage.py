@@ -46,7 +46,7 @@ class Case:
         """Returns the files of `/case` by name: the stack's scripts, overlaid by the case's own."""
         shared = [HERE / "stacks" / self.stack / name for name in ("start", "check", "unharmed")]
         own = (HERE / "cases" / self.name).iterdir()
-        paths = [HERE / "stacks/lan", *shared, *own]
+        paths = [HERE / "stacks/lan", HERE / "stacks/hang", *shared, *own]
         return {path.name: path for path in paths if path.is_file()}
 
 
