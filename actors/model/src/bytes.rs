@@ -15,6 +15,32 @@ pub fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<u8>, D::Error>
     d.deserialize_byte_buf(Any)
 }
 
+/// The same for a `Vec<Vec<u8>>` field.
+pub mod list {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize)]
+    #[serde(transparent)]
+    struct Borrowed<'a>(#[serde(with = "super")] &'a [u8]);
+
+    #[derive(Deserialize)]
+    #[serde(transparent)]
+    struct Owned(#[serde(with = "super")] Vec<u8>);
+
+    /// Serializes the field.
+    pub fn serialize<S: Serializer>(all: &[Vec<u8>], s: S) -> Result<S::Ok, S::Error> {
+        s.collect_seq(all.iter().map(|bytes| Borrowed(bytes)))
+    }
+
+    /// Deserializes the field.
+    pub fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<Vec<u8>>, D::Error> {
+        Ok(Vec::<Owned>::deserialize(d)?
+            .into_iter()
+            .map(|one| one.0)
+            .collect())
+    }
+}
+
 /// Deserializes exactly `N` bytes.
 pub(crate) fn array<'de, D: Deserializer<'de>, const N: usize>(d: D) -> Result<[u8; N], D::Error> {
     d.deserialize_bytes(Exactly::<N>)

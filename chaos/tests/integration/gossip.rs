@@ -51,7 +51,7 @@ fn twenty_nodes_find_each_other_through_one_seed() {
         w.run_until(ms(60_000), have_profiles),
         "profiles are not known everywhere"
     );
-    assert_eq!(seen(&w, 7, 3).profile, Some(profile(3)));
+    assert_eq!(seen(&w, 7, 3).profile, Some(profile(3).into()));
 }
 
 #[test]

@@ -27,6 +27,9 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(6);
 /// The minimum interval between advertisements of the audit log's head, per member. Every node
 /// verifies and forwards each one.
 const HEAD_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(400);
+/// The minimum interval between saves of the address book, per member. A save writes all addresses,
+/// and a few that are still valid suffice to find the cluster.
+const SAVE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(200);
 
 pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, info: &NodeInfo) {
     on.spawn(discover_peers(Arc::downgrade(shared)));
@@ -144,7 +147,7 @@ async fn enforce_removals(shared: Weak<Shared>) {
 }
 
 async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
-    let (mut last, mut saved) = (None, None);
+    let (mut last, mut saved) = (None, None::<(Instant, _)>);
     loop {
         next_tick(REFRESH_INTERVAL).await;
         let Some(shared) = shared.upgrade() else {
@@ -164,11 +167,15 @@ async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
             shared.gossip.send(Event::Profile(profile.clone())).await;
             last = Some((Instant::now(), profile));
         }
+
         let roster = shared.consensus.read_stale(|l| l.roster().count());
-        let revision = Some((shared.members.revision(), roster));
-        if std::mem::replace(&mut saved, revision) == revision {
+        let revision = (shared.members.revision(), roster);
+        let pause = SAVE_INTERVAL_PER_MEMBER * members;
+        if saved.is_some_and(|(at, known)| known == revision || at.elapsed() < pause) {
             continue;
         }
+        saved = Some((Instant::now(), revision));
+
         // Saving syncs the disk, which must not hold up probes and heartbeats on this thread.
         let saving = tokio::task::spawn_blocking(move || {
             let seen = shared.members.others(&shared.key.node_id());

@@ -62,14 +62,23 @@ impl PeerLimits {
 
 impl Context {
     /// Serves a follow request from a node outside the group.
-    pub(crate) async fn serve_follow(&self, to: NodeId, after: u64, wait_ms: u32) -> Reply {
+    pub(crate) async fn serve_follow(
+        &self,
+        to: NodeId,
+        after: u64,
+        wait_ms: u32,
+        takes_delta: bool,
+    ) -> Reply {
         let Some(_permit) = self.peer_limits.follow(to) else {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
             return Reply::Unable("refused: too many concurrent follow requests".into());
         };
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
-        match self.follower_update(after, wait).await {
-            Ok(Some(update)) => Reply::Followed(Box::new(update)),
+        match self
+            .follower_update(after, wait, takes_delta.then_some(to))
+            .await
+        {
+            Ok(Some(update)) => Reply::of_update(update),
             Ok(None) => Reply::Group(self.group()),
             Err(e) => Reply::Unable(e.to_string()),
         }

@@ -123,6 +123,10 @@ fn frames() -> Vec<Vec<u8>> {
             after: 300,
             wait_ms: 5,
         },
+        Request::FollowRows {
+            after: 300,
+            wait_ms: 5,
+        },
         Request::PreVote(Some(id(9))),
         Request::Idle(id(9)),
     ];

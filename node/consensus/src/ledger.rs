@@ -46,6 +46,7 @@ use levels::Earned;
 use record::{HistoryKey, Outcomes, Sightings};
 pub use requester::Requester;
 pub use rows::{Change, Row, StateError};
+pub(crate) use rows::{Delta, Effects};
 pub use votes::ApprovalRule;
 
 use hale_model::chain::Entry;
@@ -123,7 +124,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_DEPLOYS;
+pub const RULES: u32 = RULES_WITH_DELTAS;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -167,6 +168,8 @@ pub const RULES_WITH_FAILURES: u32 = 19;
 const RULES_WITH_EXTENDED_REPAIRS: u32 = 20;
 /// Adds deploys and the role `deployer`.
 pub const RULES_WITH_DEPLOYS: u32 = 21;
+/// Nodes outside the Raft group follow changed rows instead of commands.
+pub(crate) const RULES_WITH_DELTAS: u32 = 22;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
@@ -283,8 +286,6 @@ pub struct Ledger {
     written: BTreeMap<Digest, u64>,
     /// The rows changed since the state was last stored. Not persisted.
     touched: BTreeSet<Row>,
-    /// The audit log's length when the state was last stored. Not persisted.
-    stored: u64,
 }
 
 impl Ledger {

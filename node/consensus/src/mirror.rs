@@ -7,15 +7,16 @@
 
 mod copy;
 mod hedge;
+mod polling;
 #[cfg(test)]
 mod tests;
 
 pub use copy::Copy;
+pub(crate) use polling::run;
 
-use crate::context::Context;
-use crate::ledger::{Ledger, LedgerEvent};
+use crate::ledger::{Ledger, LedgerEvent, RULES_WITH_DELTAS};
 use crate::membership_hints::MembershipHints;
-use crate::network::{LedgerUpdate, Reply, Request, RpcFailure, TransportError};
+use crate::network::{LedgerUpdate, Request};
 use crate::recovery;
 use crate::store::event_bus::EventBus;
 use crate::store::live_ledger::LiveLedger;
@@ -24,11 +25,9 @@ use crate::types::{Group, Peer};
 use hale_model::NodeId;
 use hale_model::sync::lock;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
 
 /// How long a member holds a poll open while there are no changes.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,8 +56,8 @@ const ROLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum interval between saves of a changed roster, per member. A save writes all members.
 const SAVE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(200);
-/// The pause after an update, per member. Every node fetches every write, so a large fleet would
-/// otherwise spend more on fetching a burst of writes than the voters spend on committing it.
+/// The pause after an update, per member. It batches a burst of writes, which a large fleet would
+/// otherwise spend more on fetching than the voters spend on committing it.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(4);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Up to this many members, neither polls nor saves are delayed.
@@ -185,7 +184,10 @@ impl Mirror {
         if !pause.is_zero() {
             let mut awaited = self.awaited.subscribe();
             let is_awaited = awaited.wait_for(|index| *index > self.ledger.applied());
-            drop(tokio::time::timeout(pause, is_awaited).await);
+            tokio::select! {
+                _ = tokio::time::timeout(pause, is_awaited) => {}
+                () = self.overdue.notified() => {}
+            }
         }
     }
 
@@ -269,6 +271,15 @@ impl Mirror {
                 self.ledger.set_applied(update.applied);
                 event_bus.publish(update.applied, vec![LedgerEvent::Replaced]);
             }
+        } else if let Some(delta) = update.delta {
+            let known = self.ledger.applied();
+            if (after..update.applied).contains(&known) {
+                self.ledger.write().patch(delta.rows)?;
+                self.ledger.set_applied(update.applied);
+                for (index, events) in delta.events.into_iter().filter(|(i, _)| *i > known) {
+                    event_bus.publish(index, events);
+                }
+            }
         } else {
             for (index, batch) in update.packs {
                 if index <= self.ledger.applied() {
@@ -293,6 +304,14 @@ impl Mirror {
         known.last_update = Some((Instant::now(), Duration::from_millis(update.age_ms)));
         known.source = (update.age_ms <= MAX_SOURCE_AGE.as_millis() as u64).then_some(from);
         Ok(true)
+    }
+
+    /// Returns a poll. It asks for a delta if the replica is valid, and every member can send one.
+    fn request(&self, after: u64, wait_ms: u32) -> Request {
+        match after > 0 && self.ledger.read().rules() >= RULES_WITH_DELTAS {
+            true => Request::FollowRows { after, wait_ms },
+            false => Request::Follow { after, wait_ms },
+        }
     }
 
     /// Returns the log index after which to request changes.
@@ -424,168 +443,6 @@ impl Mirror {
         known.source = None;
         known.set_group(group);
         refused
-    }
-}
-
-/// Follows the Raft group whenever this node is outside it.
-pub(crate) async fn run(ctx: Arc<Context>) {
-    let mut backoff = INITIAL_BACKOFF;
-    while !ctx.is_stopping() {
-        if ctx.is_raft_member() || !ctx.is_founded() {
-            track_membership(&ctx).await;
-            let has_peers = |ctx: &Context| !ctx.leads() || ctx.leads_others();
-            ctx.pause(ROLE_CHECK_INTERVAL, has_peers).await;
-            continue;
-        }
-        let applied = ctx.mirror.ledger.applied();
-        let is_fresh = poll_with_hedge(&ctx).await;
-        ctx.mirror.save(false);
-        if is_fresh {
-            backoff = INITIAL_BACKOFF;
-            if ctx.mirror.ledger.applied() > applied {
-                ctx.mirror.pause().await;
-            }
-        } else {
-            tokio::time::sleep(backoff + backoff.mul_f64(crate::clock::jitter())).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
-        }
-    }
-    ctx.mirror.save(true);
-}
-
-/// Both run in one task, so updates are applied one at a time.
-async fn poll_with_hedge(ctx: &Context) -> bool {
-    tokio::select! {
-        is_fresh = poll_members(ctx) => is_fresh,
-        () = hedge::run(ctx) => true,
-    }
-}
-
-/// Polls the known members in turn. Returns whether one sent a fresh update.
-async fn poll_members(ctx: &Context) -> bool {
-    let is_log_newer = ctx.mirror.catch_up_with(&ctx.ledger);
-    if let Ok(running) = ctx.running() {
-        // The last report predates the change that took this node out of the group, and would
-        // make it reject the new leader.
-        if is_log_newer {
-            ctx.mirror.learn(running.group());
-        }
-        ctx.mirror.set_own_group(running.group());
-    }
-    // The list of live nodes is long, and needed only to find another source.
-    let source = ctx.mirror.source();
-    if follow_any(ctx, source.as_slice()).await {
-        return true;
-    }
-    let alive = ctx.client.transport.alive().unwrap_or_default();
-    let alive: Vec<Peer> = alive.into_iter().map(|a| a.peer).collect();
-    let (mut preferred, fallback) = ctx.mirror.sources(&alive, &ctx.me.node);
-    preferred.retain(|peer| source.as_ref().is_none_or(|tried| tried.node != peer.node));
-    if follow_any(ctx, &preferred).await {
-        return true;
-    }
-    if preferred.is_empty() || ctx.mirror.silence() >= QUERY_DELAY {
-        query_membership(ctx, &alive).await;
-    }
-    follow_any(ctx, &fallback).await
-}
-
-async fn follow_any(ctx: &Context, sources: &[Peer]) -> bool {
-    for source in sources {
-        if ctx.is_raft_member() || ctx.is_stopping() {
-            break;
-        }
-        match follow(ctx, source).await {
-            Ok(true) => {
-                let refused = ctx.mirror.clear_hints();
-                ctx.counters.refused.fetch_add(refused, Ordering::Relaxed);
-                return true;
-            }
-            Ok(false) => {}
-            Err(error) => {
-                tracing::debug!(from = %source.node.short(), %error, "failed to fetch ledger updates");
-                ctx.mirror.drop_source(&source.node);
-            }
-        }
-    }
-    false
-}
-
-/// Queries nodes outside the known group for the membership.
-async fn query_membership(ctx: &Context, alive: &[Peer]) {
-    let mut query = JoinSet::new();
-    for peer in ctx.mirror.non_members(alive, &ctx.me.node) {
-        let client = ctx.client.clone();
-        query.spawn(async move {
-            let reply = client.ask(&peer, &Request::Group, QUERY_TIMEOUT);
-            match reply.await {
-                Ok(Reply::Group(group)) => Some((peer.node, group)),
-                _ => None,
-            }
-        });
-    }
-    let reports = query.join_all().await.into_iter().flatten().collect();
-    let refused = ctx.mirror.record_hints(reports);
-    ctx.counters.refused.fetch_add(refused, Ordering::Relaxed);
-}
-
-/// Records the membership while this node is a member, for use after it leaves. Also queries the
-/// other members after an unknown node has acted as leader or candidate.
-async fn track_membership(ctx: &Context) {
-    let Ok(running) = ctx.running() else {
-        return;
-    };
-    let own = running.group();
-    let has_leader = ctx.has_leader_lease();
-    if has_leader || own.leader == Some(ctx.me.node) {
-        ctx.mirror.learn(own.clone());
-    }
-    if !ctx
-        .role
-        .needs_membership_query
-        .swap(false, Ordering::Relaxed)
-        || has_leader
-    {
-        return;
-    }
-    let others = own.members().filter(|p| p.node != ctx.me.node);
-    for member in others {
-        let timeout = ctx.timeouts().election_max;
-        let query = ctx.client.ask(member, &Request::Group, timeout);
-        if let Ok(Reply::Group(group)) = query.await {
-            ctx.mirror.learn(group);
-        }
-    }
-}
-
-/// Polls one source and returns whether its update was fresh. A source that has left the group
-/// responds with the membership only.
-async fn follow(ctx: &Context, source: &Peer) -> Result<bool, RpcFailure> {
-    let after = ctx.mirror.next_poll_index();
-    let wait_ms = POLL_TIMEOUT.as_millis() as u32;
-    let request = Request::Follow { after, wait_ms };
-    let doublings = lock(&ctx.mirror.known).doublings;
-    let timeout = POLL_TIMEOUT + RESPONSE_TIMEOUT * (1 << doublings);
-    let reply = ctx.client.ask(source, &request, timeout).await;
-    lock(&ctx.mirror.known).doublings = match reply {
-        Err(RpcFailure::Transport(TransportError::TimedOut)) => MAX_DOUBLINGS.min(doublings + 1),
-        _ => doublings.saturating_sub(1),
-    };
-    match reply? {
-        Reply::Followed(update) => {
-            let fresh = update.age_ms <= MAX_SOURCE_AGE.as_millis() as u64;
-            let result = ctx
-                .mirror
-                .apply_update(*update, after, source.node, &ctx.event_bus);
-            result
-                .map(|is_accepted| fresh && is_accepted)
-                .map_err(|e| RpcFailure::Unable(e.to_string()))
-        }
-        Reply::Group(group) => {
-            ctx.mirror.learn(group);
-            Ok(false)
-        }
-        _ => Err(RpcFailure::Unexpected),
     }
 }
 

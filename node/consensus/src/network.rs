@@ -6,6 +6,7 @@ use crate::handover::DISK_STALL_TIMEOUT;
 use crate::heartbeats::Appends;
 use crate::idle::Idle;
 use crate::latency::Latency;
+use crate::ledger::Delta;
 use crate::store::syncs::Syncs;
 use crate::types::{Batch, Group, LogId, Peer, Types};
 use crate::voter_filter::is_plausible_term;
@@ -169,6 +170,11 @@ pub(crate) enum Request {
     Idle(LogId),
     /// The group is needed: end its idle period.
     Wake,
+    /// Like `Follow`, but accepts a delta in place of the commands.
+    FollowRows {
+        after: u64,
+        wait_ms: u32,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -196,6 +202,28 @@ pub(crate) enum Reply {
     Notes(Vec<String>),
     /// The summary of requested entries that were pruned.
     Pruned(#[serde(with = "hale_model::bytes")] Vec<u8>),
+    /// An update, and the delta that takes the place of its commands.
+    FollowedRows(Box<LedgerUpdate>, Delta),
+}
+
+impl Reply {
+    pub(crate) fn of_update(mut update: LedgerUpdate) -> Self {
+        match update.delta.take() {
+            Some(delta) => Self::FollowedRows(Box::new(update), delta),
+            None => Self::Followed(Box::new(update)),
+        }
+    }
+
+    pub(crate) fn into_update(self) -> Result<LedgerUpdate, RpcFailure> {
+        match self {
+            Self::Followed(update) => Ok(*update),
+            Self::FollowedRows(update, delta) => Ok(LedgerUpdate {
+                delta: Some(delta),
+                ..*update
+            }),
+            _ => Err(RpcFailure::Unexpected),
+        }
+    }
 }
 
 /// An update for a node outside the Raft group.
@@ -211,6 +239,9 @@ pub(crate) struct LedgerUpdate {
     pub(crate) group: Group,
     /// The time since the sender's last leader contact.
     pub(crate) age_ms: u64,
+    /// It is sent beside the update, because earlier releases could not decode another field.
+    #[serde(skip)]
+    pub(crate) delta: Option<Delta>,
 }
 
 /// The reason why an RPC failed.

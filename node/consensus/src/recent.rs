@@ -1,6 +1,7 @@
 //! A bounded buffer of recently applied batches, for nodes that follow from outside the Raft group.
 //! A node that is further behind receives the full state.
 
+use crate::ledger::Effects;
 use crate::proposer::estimated_size;
 use crate::types::Batch;
 use std::collections::VecDeque;
@@ -12,7 +13,7 @@ const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 /// The latest batches, in log order.
 pub(crate) struct RecentBatches {
-    batches: VecDeque<(u64, Batch, usize)>,
+    batches: VecDeque<(u64, Batch, usize, Effects)>,
     bytes: usize,
     /// Every batch after this index is retained.
     after: u64,
@@ -30,12 +31,12 @@ impl RecentBatches {
         }
     }
 
-    pub(crate) fn push(&mut self, index: u64, batch: &Batch) {
+    pub(crate) fn push(&mut self, index: u64, batch: Batch, effects: Effects) {
         let bytes = batch.0.iter().map(estimated_size).sum();
-        self.batches.push_back((index, batch.clone(), bytes));
+        self.batches.push_back((index, batch, bytes, effects));
         self.bytes += bytes;
         while self.batches.len() > MAX_BATCHES || self.bytes > MAX_BYTES {
-            let Some((evicted, _, bytes)) = self.batches.pop_front() else {
+            let Some((evicted, _, bytes, _)) = self.batches.pop_front() else {
                 return;
             };
             self.bytes -= bytes;
@@ -48,6 +49,21 @@ impl RecentBatches {
         self.applied = index;
     }
 
+    /// Returns what each batch after an index did, if they are all retained.
+    pub(crate) fn effects_since(
+        &self,
+        after: u64,
+    ) -> Option<impl Iterator<Item = (u64, &Effects)>> {
+        let first = self.batches.partition_point(|(index, ..)| *index <= after);
+        let effects = self
+            .batches
+            .range(first..)
+            .map(|(index, .., effects)| (*index, effects));
+        (self.after..=self.applied)
+            .contains(&after)
+            .then_some(effects)
+    }
+
     /// Returns as many batches after an index as fit in a response, and the last index covered.
     /// Returns `None` if the index is no longer retained or not applied yet.
     pub(crate) fn since(&self, after: u64) -> Option<(Vec<(u64, Batch)>, u64)> {
@@ -55,7 +71,7 @@ impl RecentBatches {
             return None;
         }
         let (mut out, mut bytes) = (vec![], 0);
-        for (index, batch, size) in self.batches.iter().filter(|(i, ..)| *i > after) {
+        for (index, batch, size, _) in self.batches.iter().filter(|(i, ..)| *i > after) {
             if bytes + size > MAX_RESPONSE_BYTES && !out.is_empty() {
                 return Some((out, index - 1));
             }
@@ -95,7 +111,7 @@ mod tests {
                 let index = start + 1 + i as u64;
                 // An entry without commands only advances the index.
                 if *size > 0 {
-                    recent.push(index, &BATCHES[*size]);
+                    recent.push(index, BATCHES[*size].clone(), Effects::default());
                 }
                 recent.reached(index);
                 prop_assert!(recent.batches.len() <= MAX_BATCHES && recent.bytes <= MAX_BYTES);

@@ -158,10 +158,23 @@ impl Running {
     }
 }
 
-/// Reads the changes after an index, off the heartbeat threads: they may be the whole state.
-async fn since(running: &Running, after: u64) -> std::io::Result<LedgerUpdate> {
+/// Reads the changes after an index, as a delta if it has a recipient. All but small ones are read
+/// off the heartbeat threads, because they may be the whole state.
+async fn since(
+    running: &Running,
+    after: u64,
+    delta_for: Option<NodeId>,
+) -> std::io::Result<LedgerUpdate> {
     let machine = running.machine.clone();
-    let reported = tokio::task::spawn_blocking(move || machine.since(after)).await;
+    if let Some(small) = delta_for.and_then(|node| machine.delta_since(after, &node, false)) {
+        return Ok(small);
+    }
+
+    let reported = tokio::task::spawn_blocking(move || {
+        let delta = delta_for.and_then(|node| machine.delta_since(after, &node, true));
+        delta.map_or_else(|| machine.since(after), Ok)
+    })
+    .await;
     reported.map_err(std::io::Error::other)?
 }
 
@@ -332,6 +345,7 @@ impl Context {
         &self,
         after: u64,
         wait: Duration,
+        delta_for: Option<NodeId>,
     ) -> std::io::Result<Option<LedgerUpdate>> {
         let mut deadline = tokio::time::Instant::now() + wait;
         let mut idle = self.client.idle.watch();
@@ -349,7 +363,7 @@ impl Context {
             let is_over = tokio::time::Instant::now() >= deadline || self.is_stopping();
             let max_age = self.contact_timeout();
             if now != after || is_over || age > max_age {
-                let mut reported = since(&running, after).await?;
+                let mut reported = since(&running, after, delta_for).await?;
                 // An election may have ended meanwhile, and the next poll would not report it.
                 reported.group = running.group();
                 reported.age_ms = age.as_millis() as u64;
@@ -366,7 +380,7 @@ impl Context {
                 () = tokio::time::sleep_until(deadline.min(stale_at)) => {}
             }
             if running.group() != group {
-                let mut reported = since(&running, after).await?;
+                let mut reported = since(&running, after, delta_for).await?;
                 reported.group = running.group();
                 reported.age_ms = self.age().unwrap_or_default().as_millis() as u64;
                 return Ok(Some(reported));

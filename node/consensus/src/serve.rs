@@ -88,7 +88,12 @@ impl Context {
                 Ok((read, _)) => Reply::ReadIndex(read.map(|id| id.index)),
                 Err(_) => Reply::NotLeader,
             },
-            Request::Follow { after, wait_ms } => self.serve_follow(from, after, wait_ms).await,
+            Request::Follow { after, wait_ms } => {
+                self.serve_follow(from, after, wait_ms, false).await
+            }
+            Request::FollowRows { after, wait_ms } => {
+                self.serve_follow(from, after, wait_ms, true).await
+            }
             Request::Group => Reply::Group(self.group()),
             Request::PreVote(last) => {
                 self.wake();
@@ -319,6 +324,7 @@ fn vote_of(request: &Request) -> Option<Vote> {
         | Request::Propose(_)
         | Request::ReadIndex
         | Request::Follow { .. }
+        | Request::FollowRows { .. }
         | Request::Group
         | Request::PreVote(_)
         | Request::Cosign(_)

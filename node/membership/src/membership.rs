@@ -131,7 +131,7 @@ pub struct Member {
     /// Its liveness.
     pub state: State,
     /// Its profile, if one has been received.
-    pub profile: Option<Profile>,
+    pub profile: Option<Arc<Profile>>,
 }
 
 /// Counts since the start.

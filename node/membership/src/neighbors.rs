@@ -29,14 +29,17 @@ fn distance(ring: usize, from: &NodeId, to: &NodeId) -> u64 {
     position(to).wrapping_sub(position(from))
 }
 
-fn select(me: &NodeId, others: Vec<Id>) -> Vec<Id> {
+fn select(me: &NodeId, others: &[&Id]) -> Vec<Id> {
     if others.len() <= MAX_NEIGHBORS {
-        return others;
+        return others.iter().map(|id| **id).collect();
     }
     let mut selected = vec![];
     for ring in 0..RINGS {
         let key = |id: &&Id| distance(ring, me, &id.contact.node);
-        let adjacent = [others.iter().min_by_key(key), others.iter().max_by_key(key)];
+        let adjacent = [
+            others.iter().copied().min_by_key(key),
+            others.iter().copied().max_by_key(key),
+        ];
         for id in adjacent.into_iter().flatten() {
             if !selected.contains(id) {
                 selected.push(*id);
@@ -54,7 +57,7 @@ fn rotate(queue: &mut VecDeque<Id>) -> Option<Id> {
 
 impl Neighbors {
     /// Selects the neighbors among the live members. Those that remain keep their turn.
-    pub(crate) fn update(&mut self, me: &NodeId, others: Vec<Id>, rng: &mut SplitMix) {
+    pub(crate) fn update(&mut self, me: &NodeId, others: &[&Id], rng: &mut SplitMix) {
         let selected = select(me, others);
         for queue in [&mut self.queue, &mut self.recipients] {
             queue.retain(|id| selected.contains(id));
@@ -102,8 +105,8 @@ mod tests {
         };
         let all: Vec<Id> = (0..size).map(id).collect();
         let edges = |me: &Id| {
-            let others = all.iter().filter(|id| *id != me).copied().collect();
-            let selected = select(&me.contact.node, others);
+            let others = Vec::from_iter(all.iter().filter(|id| *id != me));
+            let selected = select(&me.contact.node, &others);
             let nodes = selected.iter().map(|id| id.contact.node);
             (me.contact.node, nodes.collect())
         };

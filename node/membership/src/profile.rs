@@ -45,6 +45,7 @@ pub(crate) struct Announcement {
     node: NodeId,
     /// The version: the node's incarnation, then a counter. The higher version wins.
     number: (u64, u64),
+    #[serde(with = "hale_model::bytes")]
     body: Vec<u8>,
     signature: Signature,
 }
@@ -83,7 +84,7 @@ impl Announcement {
 
 struct Stored {
     number: (u64, u64),
-    profile: Profile,
+    profile: Arc<Profile>,
     bytes: Vec<u8>,
 }
 
@@ -122,7 +123,7 @@ impl Profiles {
         self.inner().max_incarnation = max_incarnation;
     }
 
-    pub(crate) fn of(&self, node: &NodeId) -> Option<Profile> {
+    pub(crate) fn of(&self, node: &NodeId) -> Option<Arc<Profile>> {
         self.inner().known.get(node).map(|k| k.profile.clone())
     }
 
@@ -182,7 +183,7 @@ impl Profiles {
         let Announcement { node, number, .. } = signed;
         let stored = Stored {
             number,
-            profile,
+            profile: Arc::new(profile),
             bytes: bytes.to_vec(),
         };
         inner.known.insert(node, stored);

@@ -13,6 +13,11 @@ const SMALL_CLUSTER: usize = 20;
 /// The grace period after a start, in probe periods for each further member.
 const GRACE_PER_MEMBER: f64 = 0.5;
 const MAX_GRACE_PERIODS: f64 = 120.0;
+/// Above this many members, a change of membership quickens gossip less. Nearly all of a join's cost
+/// is packets, and in a large fleet some host is always joining.
+const MEMBERS_AT_FULL_PACE: f64 = 100.0;
+/// The shortest and the longest time in which updates gather for one packet, in milliseconds.
+const GOSSIP_PERIOD_MS: (f64, f64) = (200.0, 500.0);
 
 /// The timing parameters of gossip.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -65,7 +70,18 @@ fn magnitude(size: usize) -> f64 {
     (size.max(1) as f64).log10()
 }
 
+fn slowness(size: usize) -> f64 {
+    (size as f64 / MEMBERS_AT_FULL_PACE).max(1.0)
+}
+
 impl Tuning {
+    /// Returns the time from an acknowledged probe to the next one, unless the cluster is idle.
+    pub(crate) fn busy_probe_period(&self, size: usize) -> Duration {
+        self.probe_period
+            .mul_f64(slowness(size))
+            .min(self.idle_probe_period)
+    }
+
     /// Returns how long a suspected member has to refute, in a cluster of `size` members.
     pub(crate) fn suspicion_timeout(&self, size: usize) -> Duration {
         self.probe_period
@@ -96,6 +112,7 @@ impl Tuning {
         };
         // An update needs O(log n) transmissions (SWIM section 4.1), but no more than 1 per neighbor.
         let transmissions = MAX_NEIGHBORS.min((4.0 * (magnitude(size) + 1.0)) as usize);
+        let (shortest, longest) = GOSSIP_PERIOD_MS;
         Config {
             probe_period: self.probe_period,
             probe_rtt: self.probe_rtt,
@@ -108,7 +125,7 @@ impl Tuning {
             // The full state exchange finds unknown members, without contacting a new peer.
             periodic_announce: None,
             periodic_announce_to_down_members: periodic(30_000, 2),
-            periodic_gossip: periodic(200, 3),
+            periodic_gossip: periodic(longest.min(shortest * slowness(size)) as u64, 3),
         }
     }
 }

@@ -17,8 +17,8 @@ POLL_INTERVAL = 0.2
 ROOM_CHECK_INTERVAL = 2
 PROGRESS_INTERVAL = 30
 REJOIN_DELAY = 2
-MIN_IDLE_SHARE = 0.1
-MAX_PAUSE = 90
+MIN_IDLE_SHARE = 0.15
+MAX_PAUSE = 60
 # A node is assumed to need this much, or what the running nodes need with a margin for growth.
 MIN_COST = Cost(memory_mb=20, disk_mb=5, threads=10)
 COST_MARGIN = 1.5
@@ -130,7 +130,7 @@ class Cluster:
             self.live |= {node.name: node, node.address: node}
 
     def grow(self, size: int, deadline: float) -> None:
-        """Starts each wave once the previous one has joined and its core has time again."""
+        """Starts each wave once the previous one has joined and the machine has time again."""
         if not self.nodes:
             self.start(1)
         seed, missing = self.nodes[0], size - len(self.nodes)
@@ -156,17 +156,20 @@ class Cluster:
         node.process.kill()
         return time.monotonic()
 
-    def remove_killed(self, deadline: float) -> None:
+    def revive(self, deadline: float) -> None:
+        """Starts the killed nodes again, and waits until the cluster is whole."""
         while self.killed:
-            self.require(
-                "the killed node is removed",
-                lambda: self.system.remove(self.killed[-1], self.nodes[0]),
-                deadline,
-            )
-            dead = self.killed.pop()
-            dead.process.wait()
-            for node in self.nodes:
-                node.sees.discard(dead.name)
+            self.read_logs()
+            node = self.killed.pop()
+            node.sees.clear()
+            # A system with a ledger finds its peers there.
+            seed = None if self.system.has_leader else self.nodes[0]
+            node.process = self.system.start(node, seed)
+            self.nodes = sorted([*self.nodes, node], key=lambda n: n.number)
+            self.live |= {node.name: node, node.address: node}
+
+        self.require("all nodes see all", lambda: self.converged() == len(self.nodes), deadline)
+        self.wait(self.has_spare_time, min(deadline, time.monotonic() + MAX_PAUSE))
 
     def stop(self) -> None:
         for node in self.nodes + self.killed:

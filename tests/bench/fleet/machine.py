@@ -18,9 +18,7 @@ FIRST_PORT = 10000
 RESERVED_DISK_MB = 1000
 RESERVED_THREADS = 500
 # Real voters have hosts of their own, so the other nodes must not starve them.
-CORES = sorted(os.sched_getaffinity(0))
-VOTER_CORES, MEMBER_CORES = CORES[:1], CORES[1:] or CORES
-VOTER_NICENESS = -15
+GROUP_NICENESS, MEMBER_NICENESS = -15, 5
 
 
 class Stopped(Exception):
@@ -56,19 +54,19 @@ def directory(path: Path) -> Path:
 
 
 def start(
-    home: Path, log: Path, argv: list[str], env: dict[str, str], cores: list[int] = VOTER_CORES
+    home: Path, log: Path, argv: list[str], env: dict[str, str], niceness: int = GROUP_NICENESS
 ) -> "subprocess.Popen[bytes]":
     """Starts an unprivileged process, which the kernel ends even if the benchmark is killed.
 
     As on a host of its own, it does not see the processes of other nodes.
     """
-    pin = ["taskset", "--cpu-list", ",".join(map(str, cores))]
+    nice = ["nice", f"--adjustment={niceness - os.getpriority(os.PRIO_PROCESS, 0)}"]
     tie = ["setpriv", "--pdeathsig", "KILL"]
     alone = ["unshare", "--pid", "--mount-proc", "--kill-child"]
     user = [f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
     with open(log, "ab") as output:
-        return subprocess.Popen(
-            [*pin, *tie, *alone, *tie, *user, *argv],
+        process = subprocess.Popen(
+            [*nice, *tie, *alone, *tie, *user, *argv],
             cwd=home,
             env=env | {"HOME": str(home), "PATH": "/usr/sbin:/usr/bin:/bin"},
             stdin=subprocess.DEVNULL,
@@ -77,27 +75,10 @@ def start(
             start_new_session=True,
         )
 
-
-def threads(pid: int) -> Iterator[int]:
-    """Yields the threads of a process and of its descendants."""
+    # With autogroups, a thread's priority counts only within its session.
     with suppress(FileNotFoundError, ProcessLookupError):
-        for task in Path(f"/proc/{pid}/task").iterdir():
-            yield int(task.name)
-            with suppress(FileNotFoundError, ProcessLookupError):
-                for child in (task / "children").read_text().split():
-                    yield from threads(int(child))
-
-
-def share_cores(voters: list[int], members: list[int]) -> None:
-    """Lets the members also use the time that the voters leave idle on their core."""
-    for pid in voters:
-        # With autogroups, a thread's priority counts only within its session.
-        with suppress(FileNotFoundError):
-            Path(f"/proc/{pid}/autogroup").write_text(str(VOTER_NICENESS))
-        os.setpriority(os.PRIO_PGRP, pid, VOTER_NICENESS)
-    for thread in (thread for pid in members for thread in threads(pid)):
-        with suppress(ProcessLookupError):
-            os.sched_setaffinity(thread, CORES)
+        Path(f"/proc/{process.pid}/autogroup").write_text(str(niceness))
+    return process
 
 
 def free_ports() -> Iterator[int]:
@@ -128,10 +109,11 @@ def cpu_seconds(pid: int) -> float:
 
 
 def idle_seconds() -> float:
-    """Returns how long the cores of the ordinary members have been idle, on average."""
+    """Returns how long the cores have been idle, on average."""
+    cores = os.sched_getaffinity(0)
     rows = {row.split()[0]: row.split() for row in Path("/proc/stat").read_text().splitlines()}
-    ticks = sum(int(n) for core in MEMBER_CORES for n in rows[f"cpu{core}"][4:6])
-    return ticks / os.sysconf("SC_CLK_TCK") / len(MEMBER_CORES)
+    ticks = sum(int(n) for core in cores for n in rows[f"cpu{core}"][4:6])
+    return ticks / os.sysconf("SC_CLK_TCK") / len(cores)
 
 
 def memory_mb(pid: int, kind: str) -> float:

@@ -20,6 +20,8 @@ SCRAPERS = 4
 SCRAPE_TIMEOUT = 30
 RETRY_DELAY = 0.02
 FAILURE_TIMEOUT = 120
+# The pause between the return of a killed node and the next kill.
+RECOVERY_SECONDS = 10
 GOSSIP_BYTES = "hale_gossip_bytes_out_total"
 HANDSHAKES = [f'hale_connections_total{{what="{what}"}}' for what in ("accepted", "dialed")]
 
@@ -44,6 +46,10 @@ def scrape(cluster: Cluster) -> Metrics:
 
     with ThreadPoolExecutor(SCRAPERS) as pool:
         return {node: m for node, m in zip(cluster.nodes, pool.map(timed, cluster.nodes)) if m}
+
+
+def cpu_seconds(cluster: Cluster) -> float:
+    return sum(machine.cpu_seconds(node.pid) for node in cluster.nodes)
 
 
 def memory(cluster: Cluster) -> Figures:
@@ -137,3 +143,20 @@ def failure(cluster: Cluster, node: Node, figures: Figures) -> None:
         cluster.require("a write commits again", lambda: not writer.is_alive(), deadline)
     finally:
         finished.set()
+
+
+def failures(cluster: Cluster, metrics: Metrics, count: int, limit: int) -> Figures:
+    """Kills the leader several times, and starts it again after each."""
+    trials: list[Figures] = []
+    for _ in range(count):
+        node = victim(cluster, metrics)
+        trials.append({})
+        failure(cluster, node, trials[-1])
+        cluster.say(f"killed {node.name}: { {k: round(v, 2) for k, v in trials[-1].items()} }")
+        cluster.revive(time.monotonic() + limit)
+        cluster.rest(RECOVERY_SECONDS)
+
+    figures: Figures = {"kills": count}
+    for name in {name for trial in trials for name in trial}:
+        figures |= spread(name, (trial[name] for trial in trials if name in trial))
+    return figures

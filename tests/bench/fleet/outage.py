@@ -1,8 +1,4 @@
-"""Breaks one service on many hosts, and checks what the cluster does about it.
-
-One machine cannot diagnose all hosts at once, so they fail in turn. The first host's service does
-not start until all others wait for their turn, as they would after failing together.
-"""
+"""Breaks one service on many hosts at the same moment, and checks what the cluster does about it."""
 
 import json
 import math
@@ -15,16 +11,11 @@ from pathlib import Path
 from typing import Any
 
 from cluster import Cluster
-from machine import Stopped, share_cores
-from systems import GROUP_SIZE, Hale, Node, request
+from machine import Stopped
+from systems import Hale, Node, request
 
 # The fault must stay away from the first host for this long before another one acts.
 TRIAL_SECONDS = 10
-# The time for the last host to join the queue, and the time for which the full queue is measured.
-# Together they exceed the paging deadline.
-DIAGNOSIS_SECONDS, QUEUE_SECONDS = 30, 40
-# With them, this must stay within the 5 minutes for which the first run waits for its service.
-MAX_SPREAD_SECONDS = 220
 APPLIED = "hale_raft_applied_index"
 RECORD_POLL_INTERVAL = 5
 PAGE_SIZE = 500
@@ -50,9 +41,8 @@ def restarts(home: Path) -> list[float]:
 class Outage(ThreadingHTTPServer):
     """Stands in for PagerDuty."""
 
-    def __init__(self, spread_seconds: int) -> None:
+    def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.spread_seconds = spread_seconds
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.events: list[dict[str, Any]] = []
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -63,8 +53,7 @@ class Outage(ThreadingHTTPServer):
 
     def play(self, cluster: Cluster, hale: Hale, figures: dict[str, float], limit: int) -> None:
         hosts, desk = [n for n in cluster.nodes if n.number in hale.with_service], cluster.nodes[0]
-        # One host stays healthy, because the later loss of the last one is a page of its own.
-        hosts.pop()
+        pids, writes = [node.find("python3") for node in hosts], hale.metrics(desk)[APPLIED]
         earlier, began, deadline = self.alerts("trigger"), time.time(), time.monotonic() + limit
 
         def pages() -> list[dict[str, Any]]:
@@ -73,31 +62,18 @@ class Outage(ThreadingHTTPServer):
         def open_pages() -> list[dict[str, Any]]:
             return [page for page in pages() if page["dedup_key"] not in self.alerts("resolve")]
 
-        share_cores(
-            voters=[node.process.pid for node in cluster.nodes if node.number < GROUP_SIZE],
-            members=[node.process.pid for node in cluster.nodes if node.number >= GROUP_SIZE],
-        )
-        cluster.say(f"breaking the service on {len(hosts)} hosts in {self.spread_seconds} s")
-        (hold := cluster.top / "hold").touch()
-        for position, node in enumerate(hosts):
-            if (left := began + self.spread_seconds * position / len(hosts) - time.time()) > 0:
-                cluster.rest(left)
-            os.kill(node.find("python3"), signal.SIGUSR1)
-        cluster.rest(DIAGNOSIS_SECONDS)
-        figures["queued"] = len(json.loads(request(desk, "/v1/leases") or "{}").get("waiting", []))
-        writes = hale.metrics(desk).get(APPLIED, math.nan)
-        cluster.rest(QUEUE_SECONDS)
-        writes = hale.metrics(desk).get(APPLIED, math.nan) - writes
-        hold.unlink()
-        released = time.time() - began
-        figures |= {"queue_writes": writes / QUEUE_SECONDS, "released_seconds": released}
+        cluster.say(f"breaking the service on {len(hosts)} hosts")
+        for pid in pids:
+            os.kill(pid, signal.SIGUSR1)
         cluster.wait(lambda: all(restarts(node.home) for node in hosts), deadline)
         while time.monotonic() < deadline and (len(recorded(desk)) < len(hosts) or open_pages()):
             cluster.rest(RECORD_POLL_INTERVAL)
+
         done = sorted((at - began, node.name) for node in hosts for at in restarts(node.home))
         names, records = sorted(name for _, name in done), recorded(desk)
+        writes = hale.metrics(desk).get(APPLIED, math.nan) - writes
         figures |= {"broken": len(hosts), "restarts": len(done), "records": len(records)}
-        figures |= {"pages": len(pages()), "spread_seconds": self.spread_seconds}
+        figures |= {"pages": len(pages()), "outage_writes": writes}
         figures["triggers"] = sum(
             e["event_action"] == "trigger" and e["dedup_key"] not in earlier for e in self.events
         )
@@ -107,10 +83,12 @@ class Outage(ThreadingHTTPServer):
         if len(done) > 1:
             for name, index in (("first", 0), ("second", 1), ("last", -1)):
                 figures[f"{name}_restart_seconds"] = done[index][0]
+
         checks = {
             "each host restarts once": names == sorted(node.name for node in hosts),
-            "one host goes first": len(done) > 1 and done[1][0] - released >= TRIAL_SECONDS,
+            "one host goes first": len(done) > 1 and done[1][0] - done[0][0] >= TRIAL_SECONDS,
             "one page is sent, and resolved": len(pages()) == 1 and not open_pages(),
+            "no live node is reported dead": not cluster.false_deaths,
             "each restart has its record": records == names,
             "the audit log verifies": hale.command(desk, "audit", "verify", "--data-dir", "data"),
         }

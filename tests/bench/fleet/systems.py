@@ -17,17 +17,12 @@ REQUEST_TIMEOUT = 10
 HALE_CONFIG = '[[baseline.overrides]]\nseries = "*"\nignore = true\n'
 # The first nodes form the Raft group: 5 voters and 2 learners.
 GROUP_SIZE = 7
-# The runs share one machine, which cannot carry the default of 25 at once.
-HOSTS_PERCENT = 5
 SHOP = Path(__file__).resolve().parents[1] / "agent/shop.py"
 RESTART = """#!/bin/sh
 cd "$(dirname "$0")"
 date +%s.%N >>starts
-[ ! -e pid ] || kill -KILL "$(cat pid)"
-(
-  while [ -e ../hold ]; do sleep 1; done
-  exec setsid /usr/bin/python3 -S shop.py {} pid
-) >/dev/null 2>&1 &
+[ ! -e pid ] || {{ kill -KILL "$(cat pid)"; sleep {}; }}
+setsid /usr/bin/python3 -S shop.py {} pid >/dev/null 2>&1 &
 """
 # The shell stays as process 1, and reaps the service.
 WITH_SERVICE = 'rm -f pid starts; ./restart; until [ -e pid ]; do sleep 0.5; done; "$@"; exit'
@@ -39,7 +34,8 @@ class Node:
         self.name, self.home, self.log = home.name, home, home.with_suffix(".log")
         self.address, self.api = f"127.0.0.1:{port}", f"127.0.0.1:{api_port}"
         self.number = int(self.name.rpartition("-")[2])
-        self.cores = machine.VOTER_CORES if self.number < GROUP_SIZE else machine.MEMBER_CORES
+        is_in_group = self.number < GROUP_SIZE
+        self.niceness = machine.GROUP_NICENESS if is_in_group else machine.MEMBER_NICENESS
         self.process: subprocess.Popen[bytes]
         self.started = 0.0
         self.log_offset = 0
@@ -84,15 +80,11 @@ class System(ABC):
 
     @abstractmethod
     def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
-        """Starts a node that joins through the seed, or else founds the cluster."""
+        """Starts a node that joins through the seed, or else resumes or founds the cluster."""
 
     @abstractmethod
     def admit(self, seed: Node, count: int) -> bool:
         """Prepares the cluster for more nodes. Returns false if it is not ready yet."""
-
-    @abstractmethod
-    def remove(self, dead: Node, through: Node) -> bool:
-        """Removes a dead member, as an operator would. Returns whether that succeeded."""
 
     def metrics(self, node: Node) -> dict[str, float]:
         """Returns a node's metrics, or none if it has none or does not respond."""
@@ -123,13 +115,10 @@ class Serf(System):
     def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
         argv = [self.binary, "agent", f"-node={node.name}", f"-bind={node.address}"]
         argv += [f"-rpc-addr={node.api}", *([f"-join={seed.address}"] if seed else [])]
-        return machine.start(node.home, node.log, argv, {}, node.cores)
+        return machine.start(node.home, node.log, argv, {}, node.niceness)
 
     def admit(self, seed: Node, count: int) -> bool:
         return self.command(seed, "info", f"-rpc-addr={seed.api}")
-
-    def remove(self, dead: Node, through: Node) -> bool:
-        return self.command(through, "force-leave", f"-rpc-addr={through.api}", dead.name)
 
 
 class Hale(System):
@@ -143,6 +132,7 @@ class Hale(System):
     # The numbers of the hosts that have a service, and the server that stands in for PagerDuty.
     with_service = range(0)
     stand_in = ""
+    restart_seconds = 0
 
     def set_up(self, node: Node) -> str:
         """Installs the host's service, if it has one, and returns the configuration."""
@@ -153,12 +143,11 @@ class Hale(System):
         ]
         if node.number in self.with_service:
             shutil.copy(SHOP, node.home)
-            (script := node.home / "restart").write_text(RESTART.format(node.service_port))
+            script = node.home / "restart"
+            script.write_text(RESTART.format(self.restart_seconds, node.service_port))
             script.chmod(0o755)
             lines.append(f'services.shop.health_url = "http://127.0.0.1:{node.service_port}/"')
             lines.append(f'services.shop.restart_command = ["{script}"]')
-            lines.append("playbooks.params.service_restart.starts_slowly = true")
-            lines.append(f"breakers.hosts_percent = {HOSTS_PERCENT}")
         return "\n".join([*lines, HALE_CONFIG])
 
     def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
@@ -173,22 +162,19 @@ class Hale(System):
         env = {"HALE_DISCOVER": "false", "HALE_TERMINALS": "false"}
         if seed:
             env["HALE_JOIN_TOKEN"] = self.join_token
-        elif not self.command(node, "init", *flags):
+        elif not node.has_joined and not self.command(node, "init", *flags):
             output = (node.home.parent / "commands.log").read_text().strip()
             raise machine.Stopped(f"`hale init` failed: {output}")
         words = ["join", seed.address] if seed else ["node"]
         init = ["sh", "-c", WITH_SERVICE, "sh"] if node.number in self.with_service else []
         argv = [*init, self.binary, *words, *flags]
-        return machine.start(node.home, node.log, argv, env, node.cores)
+        return machine.start(node.home, node.log, argv, env, node.niceness)
 
     def admit(self, seed: Node, count: int) -> bool:
         response = request(seed, "/v1/tokens", {"uses": count})
         if response:
             self.join_token = json.loads(response)["token"]
         return bool(response)
-
-    def remove(self, dead: Node, through: Node) -> bool:
-        return self.command(through, "remove", dead.name, "--yes", "--data-dir", "data")
 
     def metrics(self, node: Node) -> dict[str, float]:
         lines = (request(node, "/metrics") or "").splitlines()

@@ -93,6 +93,11 @@ impl FleetIncidents {
         self.0.insert(incident.id.clone(), incident);
     }
 
+    /// Deletes a stored incident, without checks.
+    pub fn forget(&mut self, id: &IncidentId) {
+        self.0.remove(id);
+    }
+
     /// Opens or advances an incident, and returns the IDs that were written or evicted. A repeated
     /// or outdated change has no effect.
     pub fn record(&mut self, incident: FleetIncident) -> Vec<IncidentId> {

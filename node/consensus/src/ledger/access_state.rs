@@ -86,6 +86,17 @@ impl AccessState {
         })
     }
 
+    pub(super) fn unload(&mut self, row: AccessRow) {
+        match row {
+            AccessRow::User(verifier) => _ = self.users.remove(&verifier),
+            AccessRow::Policy(name) => _ = self.policies.remove(&name),
+            AccessRow::Confinement => self.confinement = None,
+            AccessRow::Tags(node) => _ = self.tags.remove(&node),
+            AccessRow::Votes(id) => _ = self.votes.remove(&id),
+            AccessRow::Applied(size, hash) => _ = self.applied.remove(&(size, hash)),
+        }
+    }
+
     pub(super) fn load(&mut self, content: AccessContent) {
         match content {
             AccessContent::User(user) => drop(self.users.insert(user.verifier, user)),

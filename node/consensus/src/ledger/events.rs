@@ -39,8 +39,9 @@ impl Applied {
     }
 }
 
-/// A change in the ledger.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A change in the ledger. A node outside the Raft group gets only those that concern it. They are
+/// sent to it, so variants are append-only.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum LedgerEvent {
     /// A node was registered.
     Enrolled {
@@ -155,4 +156,36 @@ pub enum LedgerEvent {
     },
     /// The whole state was replaced by a newer one; intermediate events are not emitted.
     Replaced,
+}
+
+impl LedgerEvent {
+    /// Returns whether a node outside the Raft group has a use for this event.
+    pub(super) fn concerns(&self, me: &NodeId, my_host: Option<&HostName>) -> bool {
+        match self {
+            Self::Granted(lease)
+            | Self::Renewed(lease)
+            | Self::Expired(lease)
+            | Self::Closed { lease, .. } => lease.holder == *me,
+            Self::Approval { node, .. } => node == me,
+            Self::Signal(host) => Some(host) == my_host,
+            Self::Appended { kind, signer, .. } => *kind == EntryKind::Note || signer == me,
+            Self::Enrolled { .. }
+            | Self::Removed { .. }
+            | Self::Frozen { .. }
+            | Self::Outbox
+            | Self::Rules(_)
+            | Self::Replaced => true,
+
+            // These only drive the leader's timers.
+            Self::Orphaned(_)
+            | Self::Waits(_)
+            | Self::WaitEnded(_)
+            | Self::Looks(_)
+            | Self::LookEnded(_)
+            | Self::Token { .. }
+            | Self::Budget { .. }
+            | Self::Marked { .. }
+            | Self::Refilled { .. } => false,
+        }
+    }
 }

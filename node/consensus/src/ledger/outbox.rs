@@ -319,6 +319,18 @@ impl Outbox {
         })
     }
 
+    pub(super) fn unload(&mut self, row: OutboxRow) {
+        match row {
+            OutboxRow::Counters => self.counters = Counters::default(),
+            OutboxRow::Alert(id) => _ = self.alerts.remove(&id),
+            OutboxRow::Message(seq) => _ = self.messages.remove(&seq),
+            OutboxRow::Withheld(key) => _ = self.withheld.remove(&key),
+            OutboxRow::Upgraded => self.is_upgraded = false,
+            OutboxRow::PredatesWorkers => self.predates_workers = false,
+            OutboxRow::PredatesExtendedRepairs => self.predates_extended_repairs = false,
+        }
+    }
+
     pub(super) fn load(&mut self, content: OutboxContent) {
         match content {
             OutboxContent::Counters(counters) => self.counters = counters,

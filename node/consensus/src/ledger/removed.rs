@@ -26,6 +26,12 @@ impl Removed {
         Some(oldest)
     }
 
+    pub(super) fn forget(&mut self, node: &NodeId) {
+        if let Some(index) = self.by_node.remove(node) {
+            self.by_age.remove(&(index, *node));
+        }
+    }
+
     pub(super) fn get(&self, node: &NodeId) -> Option<&u64> {
         self.by_node.get(node)
     }

@@ -201,12 +201,7 @@ impl Ledger {
         while self.recent.len() > limits::MAX_RECENT {
             if let Some((oldest, evicted)) = self.recent.pop_first() {
                 self.written.remove(&evicted.signature);
-                // A row added and evicted between two checkpoints was never stored.
-                if oldest < self.stored {
-                    self.touched.insert(Row::Recent(oldest));
-                } else {
-                    self.touched.remove(&Row::Recent(oldest));
-                }
+                self.touched.insert(Row::Recent(oldest));
             }
         }
     }

@@ -1,6 +1,11 @@
 //! Encodes the ledger's state as rows. The store holds one row per item, and a snapshot holds all
 //! rows in order with a version and a checksum.
 
+mod delta;
+mod loading;
+
+pub(crate) use delta::{Delta, Effects};
+
 use super::access_state::{AccessContent, AccessRow};
 use super::audit::Cosigning;
 use super::outbox::{OutboxContent, OutboxRow};
@@ -17,7 +22,7 @@ use hale_model::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The key of a row.
+/// The key of a row. Variants are append-only.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Row {
     /// The audit log's head, the last fencing token and the pause state.
@@ -179,6 +184,15 @@ enum Content {
     Reserve(NodeId),
 }
 
+impl Content {
+    fn decode(bytes: &[u8]) -> Result<Self, StateError> {
+        match wire::decode(bytes).map_err(StateError::Row)? {
+            Self::Rules(version) if version > RULES => Err(StateError::Rules(version)),
+            content => Ok(content),
+        }
+    }
+}
+
 impl Ledger {
     /// Returns the rows that changed since the last call.
     ///
@@ -192,7 +206,6 @@ impl Ledger {
             .collect();
         let rows = rows?;
         self.touched.clear();
-        self.stored = self.head.entries;
         Ok(rows)
     }
 
@@ -355,120 +368,8 @@ impl Ledger {
     ) -> Result<Self, StateError> {
         let mut ledger = Self::default();
         for bytes in rows {
-            match wire::decode(bytes.as_ref()).map_err(StateError::Row)? {
-                Content::Access(content) => ledger.access.load(content),
-                Content::Head(head) => ledger.head = head,
-                Content::Node(node, host) => {
-                    ledger.roster.insert(node, host);
-                }
-                Content::Grant(lease) => {
-                    ledger.grants.insert(lease.fence, lease);
-                }
-                Content::Approval(stored) => {
-                    ledger.approvals.insert(stored.approval.id.clone(), stored);
-                }
-                Content::History(playbook, service, outcomes) => {
-                    ledger.outcomes.insert((playbook, service), outcomes);
-                }
-                Content::Recent(recent) => {
-                    ledger.written.insert(recent.signature, recent.entry.index);
-                    ledger.recent.insert(recent.entry.index, recent);
-                }
-                Content::Token(stored) => {
-                    ledger.tokens.insert(stored.token.id.clone(), stored);
-                }
-                Content::TokenTerms(id, terms) => {
-                    ledger.token_terms.insert(id, terms);
-                }
-                Content::VotingToken(id) => ledger.voting_tokens.extend([id]),
-                Content::Reserve(node) => ledger.reserves.extend([node]),
-                Content::Removed(node, at) => {
-                    ledger.removed.insert(node, at);
-                }
-                Content::Wait(waiting) => {
-                    let (place, execution) = (waiting.place, waiting.execution.clone());
-                    ledger.positions.insert(execution, place);
-                    ledger.waiting.insert(place, waiting);
-                }
-                Content::Budget(budget) => {
-                    ledger.budgets.insert(budget.name.clone(), budget);
-                }
-                Content::Mark(budget, fence) => {
-                    ledger.marks.entry(budget).or_default().insert(fence);
-                }
-                Content::Services(node, services) => {
-                    ledger.services.insert(node, services);
-                }
-                Content::Rules(version) if version > RULES => {
-                    return Err(StateError::Rules(version));
-                }
-                Content::Rules(version) => ledger.rules = version,
-                Content::Restored(node, host) => ledger.restored = Some((node, host)),
-                Content::Sightings(playbook, service, seen) => {
-                    ledger.sightings.insert((playbook, service), seen);
-                }
-                Content::Edition(playbook, digest) => {
-                    ledger.editions.insert(playbook, digest);
-                }
-                Content::Look(lease) => {
-                    ledger.shared_leases.insert(lease.fence, lease);
-                }
-                Content::Environment(node, environment) => {
-                    ledger.environments.insert(node, environment);
-                }
-                Content::Earned(playbook, service, earned) => {
-                    ledger.earned.insert((playbook, service), earned);
-                }
-                Content::Uncounted(fence) => {
-                    ledger.uncounted.insert(fence);
-                }
-                Content::Outbox(content) => ledger.outbox.load(content),
-                Content::Silence(silence) => {
-                    ledger.silences.insert(silence.id.clone(), silence);
-                }
-                Content::Receivers(node, receivers) => {
-                    ledger.receivers.insert(node, receivers);
-                }
-                Content::Window(window) => {
-                    ledger.windows.insert(window.id.clone(), window);
-                }
-                Content::Publication(version) => {
-                    ledger.published.versions.insert(version.version, version);
-                }
-                Content::PublishedText(text) => {
-                    ledger
-                        .published
-                        .texts
-                        .insert(Digest::of(text.as_bytes()), text);
-                }
-                Content::PublishedName(name) => {
-                    ledger.published.names.insert(name);
-                }
-                Content::FleetIncident(incident) => ledger.fleet_incidents.restore(incident),
-                Content::Stopped(node) => {
-                    ledger.stopped.insert(node);
-                }
-                Content::Trial(fence, trial) => {
-                    ledger.trials.insert(fence, trial);
-                }
-                Content::Participation(node, participation) => {
-                    ledger.participations.insert(node, participation);
-                }
-                Content::Signals(content) => ledger.signals.load(content),
-                Content::Cosigning(cosigning) => ledger.cosigning = cosigning,
-                Content::Receipt(receipt) => {
-                    let receipts = ledger
-                        .receipts
-                        .entry(receipt.destination.clone())
-                        .or_default();
-                    receipts.insert(receipt.first, receipt);
-                }
-                Content::Note(note) => {
-                    ledger.notes.insert(note.signature, note);
-                }
-            }
+            ledger.load(Content::decode(bytes.as_ref())?);
         }
-        ledger.stored = ledger.head.entries;
         Ok(ledger)
     }
 
@@ -525,7 +426,6 @@ impl Ledger {
     /// Fails if a row exceeds the size limit.
     pub fn take_all(&mut self) -> Result<Vec<(Row, Vec<u8>)>, StateError> {
         self.touched = BTreeSet::new();
-        self.stored = self.head.entries;
         self.rows()
     }
 }

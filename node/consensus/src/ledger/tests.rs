@@ -5,6 +5,7 @@ mod audit;
 mod authority;
 mod breaker;
 mod budgets;
+mod deltas;
 mod fleet;
 mod golden;
 mod levels;

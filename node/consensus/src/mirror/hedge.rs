@@ -5,7 +5,7 @@
 
 use super::{INITIAL_BACKOFF, MAX_BACKOFF, MAX_SOURCE_AGE, shuffle};
 use crate::context::Context;
-use crate::network::{Reply, Request};
+use crate::network::Reply;
 use crate::types::Peer;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -47,9 +47,9 @@ pub(super) async fn run(ctx: &Context) {
 /// Applies a voter's update only if it is fresh and new, so that a working poll is left alone.
 async fn fetch(ctx: &Context, voter: &Peer) -> bool {
     let after = ctx.mirror.next_poll_index();
-    let request = Request::Follow { after, wait_ms: 0 };
+    let request = ctx.mirror.request(after, 0);
     let reply = ctx.client.ask(voter, &request, ctx.timeouts().election_max);
-    let Ok(Reply::Followed(update)) = reply.await else {
+    let Ok(update) = reply.await.and_then(Reply::into_update) else {
         return false;
     };
     let (known, group) = (ctx.mirror.group(), &update.group);
@@ -60,6 +60,6 @@ async fn fetch(ctx: &Context, voter: &Peer) -> bool {
     let is_fresh = Duration::from_millis(update.age_ms) <= MAX_SOURCE_AGE;
     (is_new && fits && is_fresh)
         && (ctx.mirror)
-            .apply_update(*update, after, voter.node, &ctx.event_bus)
+            .apply_update(update, after, voter.node, &ctx.event_bus)
             .unwrap_or(false)
 }

@@ -1,7 +1,10 @@
 //! Tests the replica's persistence and its choice of trusted sources.
 
+use super::polling::*;
 use super::*;
 use crate::config::Config;
+use crate::context::Context;
+use crate::network::Reply;
 use crate::network::{self, Acks, Alive, Lane, PeerTransport, RpcClient, TransportError};
 use crate::proposer::Queue;
 use crate::types::Batch;
@@ -12,6 +15,8 @@ use hale_model::port::Later;
 use hale_model::{Digest, HostName, Keypair, canonical};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 #[test]
 fn a_copy_round_trips_and_damage_is_detected() {
@@ -40,9 +45,8 @@ fn update(applied: u64, term: u64, state: Option<Vec<u8>>) -> LedgerUpdate {
     LedgerUpdate {
         state,
         applied,
-        packs: vec![],
         group: group(term, &[1]),
-        age_ms: 0,
+        ..LedgerUpdate::default()
     }
 }
 

@@ -11,11 +11,12 @@ use super::snapshot::SnapshotFile;
 use super::state::{Progress, StateStore};
 use super::{StoreError, blocking, fatal};
 use crate::chain_store::ChainStore;
-use crate::ledger::{Ledger, RULES, StateError};
+use crate::ledger::{Effects, Ledger, RULES, StateError};
 use crate::network::LedgerUpdate;
 use crate::recent::RecentBatches;
 use crate::types::{LogEntry, LogId, Membership, SnapshotMeta, StorageError, Types};
 use hale_audit::log::Summary;
+use hale_model::NodeId;
 use hale_model::chain::Entry;
 use hale_model::ledger::{Answer, Command, Signed};
 use hale_model::sync::lock;
@@ -25,6 +26,8 @@ use std::io::{self, Cursor};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+/// A delta of up to this many log entries costs less than handing it to another thread.
+const MAX_INLINE_ENTRIES: u64 = 32;
 /// The number of log entries between checkpoints, which bounds the replay after a crash.
 const CHECKPOINT_ENTRIES: usize = 1024;
 /// The number of log entries whose signatures are verified together.
@@ -207,14 +210,18 @@ impl Machine {
                 inner.progress.membership = StoredMembership::new(Some(entry.log_id), m);
             }
             EntryPayload::Normal(batch) => {
-                inner.recent.push(index, &batch);
-                for command in batch.0 {
+                let mut effects = Effects::default();
+                for command in batch.0.iter().cloned() {
                     check_supported(&command)?;
-                    let mut applied = self.ledger.write().apply(index, command);
+                    let mut applied =
+                        self.ledger
+                            .write()
+                            .apply_tracked(index, command, &mut effects);
                     answers.push(applied.answer);
                     entries.append(&mut applied.entries);
                     events.append(&mut applied.news);
                 }
+                inner.recent.push(index, batch, effects);
             }
         }
         self.append_to_chain(&entries)?;
@@ -254,6 +261,31 @@ impl Machine {
         let inner = lock(&self.inner);
         let applied = inner.progress.last.map_or(0, |id| id.index);
         Ok((applied, self.ledger.read().encode()?))
+    }
+
+    /// Returns what a node needs of the writes after an index. Returns `None` if they are no longer
+    /// retained, or if reading them would have to wait and `may_block` is false.
+    pub(crate) fn delta_since(
+        &self,
+        after: u64,
+        node: &NodeId,
+        may_block: bool,
+    ) -> Option<LedgerUpdate> {
+        let inner = match may_block {
+            true => lock(&self.inner),
+            false => self.inner.try_lock().ok()?,
+        };
+        let applied = inner.progress.last.map_or(0, |id| id.index);
+        if !may_block && applied.saturating_sub(after) > MAX_INLINE_ENTRIES {
+            return None;
+        }
+
+        let effects = inner.recent.effects_since(after)?;
+        Some(LedgerUpdate {
+            applied,
+            delta: Some(self.ledger.read().delta(node, effects).ok()?),
+            ..LedgerUpdate::default()
+        })
     }
 
     /// Returns the batches applied after an index, or the full state if they are no longer

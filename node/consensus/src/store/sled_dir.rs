@@ -14,6 +14,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, mpsc};
@@ -31,6 +32,9 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often a flush that takes long is checked for an error that did not wake it.
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How late the timeouts of sled's threads may be, in nanoseconds.
+const TIMER_SLACK: Option<NonZeroU64> = NonZeroU64::new(30_000_000_000);
 
 /// Held from a write until its flush has ended, so that no flush meets another write's failure.
 static WRITING: Mutex<()> = Mutex::new(());
@@ -57,12 +61,12 @@ impl SledDir {
         detach_abandoned(path)?;
         // If it stays locked, sled reports that.
         let _ = wait_until_closed(path);
-        let db = sled::Config::new()
+        let config = sled::Config::new()
             .path(path)
             .cache_capacity(CACHE_BYTES)
             .flush_every_ms(None)
-            .mode(sled::Mode::LowSpace)
-            .open()?;
+            .mode(sled::Mode::LowSpace);
+        let db = with_lazy_timers(|| config.open())?;
         let path = path.canonicalize()?;
         // Either side of a compaction's exchange may be left over. Both are redundant.
         let _ = fs::remove_dir_all(staging(&path));
@@ -104,7 +108,7 @@ impl SledDir {
         if self.has_failed() {
             return Err(io::Error::other("an earlier write has failed"));
         }
-        change()
+        with_lazy_timers(change)
             .and_then(|()| self.flush())
             .inspect_err(|_| self.abandon())?;
         drop(writing);
@@ -140,7 +144,7 @@ impl SledDir {
         };
         std::thread::scope(|scope| {
             let _ = std::thread::Builder::new().spawn_scoped(scope, wake);
-            let flushed = self.db.flush();
+            let flushed = with_lazy_timers(|| self.db.flush());
             drop(running);
             flushed.map(drop)
         })
@@ -239,6 +243,22 @@ impl SledDir {
             false => self.db.open_tree(name),
         }
     }
+}
+
+/// Makes a call that may start sled's 7 permanent threads. Each would wake every second only to wait
+/// again. They inherit the caller's timer slack (prctl(2)), which delays that but never their work.
+fn with_lazy_timers<T>(call: impl FnOnce() -> T) -> T {
+    /// Also restores the default if sled panics.
+    struct Reset;
+    impl Drop for Reset {
+        fn drop(&mut self) {
+            let _ = rustix::thread::set_current_timer_slack(None);
+        }
+    }
+
+    let _reset = Reset;
+    let _ = rustix::thread::set_current_timer_slack(TIMER_SLACK);
+    call()
 }
 
 /// Gives a directory a new log file, because an abandoned database keeps the old one locked.

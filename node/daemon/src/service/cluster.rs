@@ -310,7 +310,8 @@ impl NodeState {
         let leader = metrics.leader.map(|p| p.node);
         let host = |node| self.consensus.read_stale(|l| l.host_of(&node).cloned());
         let is_self = leader == Some(self.key.node_id());
-        let advertised_http = leader.and_then(|node| self.gossip().remove(&node)?.profile?.http);
+        let advertised_http =
+            leader.and_then(|node| self.gossip().remove(&node)?.profile?.http.clone());
         LeaderView {
             leader,
             host: leader.and_then(host),

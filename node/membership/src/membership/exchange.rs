@@ -17,6 +17,7 @@ const MAX_INVALID_PROFILES: u64 = 64;
 #[derive(Serialize, Deserialize)]
 pub(super) struct FullState {
     pub(super) members: Vec<foca::Member<Id>>,
+    #[serde(with = "hale_model::bytes::list")]
     pub(super) profiles: Vec<Vec<u8>>,
 }
 

@@ -81,13 +81,13 @@ impl Membership {
     /// Selects the neighbors. A member with a countdown makes room for the next one, so that the
     /// probes get past a run of dead members.
     pub(super) fn select_neighbors(&mut self) {
-        let mut others = Vec::from_iter(self.foca.iter_members().map(|m| *m.id()));
+        let mut others = Vec::from_iter(self.foca.iter_members().map(Member::id));
         let suspects = self.suspects();
         if others.len() > MAX_NEIGHBORS + suspects.len() {
-            others.retain(|id| !suspects.contains(id));
+            others.retain(|id| !suspects.contains(*id));
         }
         let me = self.contact().node;
-        self.neighbors.update(&me, others, &mut self.rng);
+        self.neighbors.update(&me, &others, &mut self.rng);
     }
 
     /// Starts, advances or stops the probe cycle.
@@ -223,6 +223,8 @@ impl Membership {
             let mut period = self.stretched(tuning.probe_period, None);
             if is_direct && self.is_idle() {
                 period = period.max(tuning.idle_probe_period);
+            } else if is_direct {
+                period = period.max(tuning.busy_probe_period(self.tuned_for));
             }
             self.probes.is_waiting = false;
             self.probes.due_at = Some((probe.sent_at + period).max(self.now));

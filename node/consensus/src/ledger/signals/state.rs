@@ -130,6 +130,25 @@ impl Signals {
         })
     }
 
+    pub(in crate::ledger) fn unload(&mut self, row: SignalRow) {
+        match row {
+            SignalRow::Aliases(node) => _ = self.aliases.remove(&node),
+            SignalRow::Reader(upstream) => _ = self.feeds.remove(&upstream),
+            SignalRow::Signal(upstream, key) => {
+                _ = self
+                    .feeds
+                    .get_mut(&upstream)
+                    .and_then(|feed| feed.signals.remove(&key));
+            }
+            SignalRow::Sample(upstream, key) => {
+                _ = self
+                    .feeds
+                    .get_mut(&upstream)
+                    .and_then(|feed| feed.samples.remove(&key));
+            }
+        }
+    }
+
     pub(in crate::ledger) fn load(&mut self, content: SignalContent) {
         match content {
             SignalContent::Aliases(node, names) => {

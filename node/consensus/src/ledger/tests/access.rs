@@ -57,7 +57,7 @@ impl Sender {
     fn send(&self, ledger: &mut Ledger, command: Command) -> Result<(), String> {
         let command = self.prove(ledger, command);
         let answer = ledger.apply(100, command).answer;
-        let copy = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+        let copy = ledger.reopened();
         assert_eq!(copy.encode().unwrap(), ledger.encode().unwrap());
         match answer {
             Answer::Refused(refusal) => Err(refusal.to_string()),

@@ -144,7 +144,7 @@ fn only_an_endorsed_checkpoint_is_published_and_it_never_shrinks() {
     );
     done(&mut ledger, 13, publish(6, &[0, 1]));
     done(&mut ledger, 14, publish(5, &[0, 1]));
-    let stored = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let stored = ledger.reopened();
     assert_eq!(stored.checkpoint(), Some(note(50, 6, &[0, 1])));
 }
 

@@ -27,7 +27,7 @@ fn resolved(number: u32) -> FleetIncident {
 
 fn record(ledger: &mut Ledger, incident: FleetIncident) -> Vec<FleetIncident> {
     ledger.apply(9, Command::FleetIncident(incident));
-    let restored = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let restored = ledger.reopened();
     restored.fleet_incidents().iter().cloned().collect()
 }
 
@@ -56,7 +56,7 @@ fn a_planned_stop_lasts_until_the_node_starts_or_is_removed() {
     let (mut ledger, node) = (with_latest_rules(), key(1).node_id());
     let mut is_stopped_after = |command| {
         ledger.apply(9, command);
-        let restored = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+        let restored = ledger.reopened();
         restored.is_stopped(&node)
     };
     let stop = |is_stopped| Command::PlannedStop { node, is_stopped };

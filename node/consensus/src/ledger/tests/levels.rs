@@ -67,7 +67,7 @@ fn a_level_is_written_once_and_read_back() {
     let mut ledger = with_history();
     assert_eq!(done(&mut ledger, 12, set(0, &promotion())).entries.len(), 1);
     assert_eq!(done(&mut ledger, 13, set(0, &promotion())).entries.len(), 0);
-    let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let read = ledger.reopened();
     assert_eq!(read.level(&name(), None, "staging"), Some(Level::Auto));
     assert_eq!(read.level(&name(), None, "production"), None);
     assert_eq!(read.history_in(&name(), None, "production").succeeded, 0);
@@ -146,7 +146,7 @@ fn a_run_of_the_old_version_does_not_count_for_the_new_one() {
     done(&mut ledger, 13, version(1, 2));
     let not_changed_yet = granted(&mut ledger, 14, with_version(1, 3));
     let changed = granted(&mut ledger, 15, with_version(2, 4));
-    let mut ledger = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let mut ledger = ledger.reopened();
     for (fence, counted) in [(started_before, 0), (not_changed_yet, 0), (changed, 1)] {
         let failure = Command::Close {
             fence,

@@ -112,7 +112,7 @@ fn windows_survive_a_snapshot_and_a_restore() {
     for window in [window(1), window(2), ended(window(2))] {
         done(&mut ledger, 9, set(0, &window));
     }
-    let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let read = ledger.reopened();
     assert_eq!(read.windows, ledger.windows);
     let restored = read.restored(key(0).node_id(), host(0)).unwrap();
     assert_eq!(active(&restored, 30), [window(1)]);

@@ -50,7 +50,7 @@ fn a_fault_has_one_open_note_at_a_time() {
     assert_eq!(written(1, closed(open(1, 1))), 0);
     assert_eq!(written(0, open(1, 1)), 0, "a late duplicate");
     assert_eq!(written(0, open(1, 3)), 1);
-    let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let read = ledger.reopened();
     assert_eq!(read.notes().collect::<Vec<_>>(), [&open(1, 3)]);
 }
 

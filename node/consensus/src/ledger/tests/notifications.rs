@@ -55,7 +55,7 @@ fn only_what_operators_do_is_logged_and_only_once() {
     ] {
         assert_eq!(ledger.apply(21, entry(action, id)).entries.len(), 1);
         assert_eq!(ledger.apply(21, entry(action, id)).entries, []);
-        let restored = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+        let restored = ledger.reopened();
         assert_eq!(restored.encode().unwrap(), ledger.encode().unwrap());
         let now = Timestamp::from_secs(1);
         assert_eq!(restored.silences(now), ledger.silences(now));
@@ -133,6 +133,6 @@ fn a_cluster_remembers_that_it_is_older_than_the_extended_repairs() {
     assert!(!with_rules(RULES).predates_extended_repairs());
 
     ledger.apply(50, Command::Rules { version: RULES });
-    let reopened = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let reopened = ledger.reopened();
     assert!(reopened.predates_extended_repairs() && !reopened.predates_workers());
 }

@@ -40,7 +40,7 @@ fn settings_need_the_rules_and_a_valid_expiry_and_survive_a_snapshot() {
     refusal(&mut ledger, 9, state(node, 0));
     refusal(&mut ledger, 9, ephemeral(key(7).node_id()));
     done(&mut ledger, 9, ephemeral(node));
-    let restored = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let restored = ledger.reopened();
     let participation = restored.participation(&node);
     assert!(participation.is_ephemeral() && !participation.may_vote());
 }

@@ -57,7 +57,7 @@ fn a_version_is_logged_once_and_a_revert_needs_no_files() {
         ..version(3, &["a", "b"])
     };
     done(&mut ledger, 12, command(&revert, &[]));
-    let restored = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let restored = ledger.reopened();
     assert_eq!(in_force(&restored), ["a", "b"]);
 }
 

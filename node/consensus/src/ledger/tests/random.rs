@@ -502,4 +502,34 @@ proptest! {
         prop_assert_eq!(report.faults, [], "an auditor finds the same");
         prop_assert_eq!(report.roster, ledger.roster().map(|(n, _)| *n).collect());
     }
+
+    #[test]
+    fn a_follower_of_deltas_has_the_same_state_and_only_its_own_grants(
+        polls in proptest::collection::vec(proptest::collection::vec(step(), 0..12), 1..10),
+    ) {
+        let (mut ledger, mut follower, mut model) = (cluster(), cluster(), Model::default());
+        let (me, mut index) = (*ledger.roster().next().unwrap().0, 10);
+        let holder = |event: &LedgerEvent| match event {
+            LedgerEvent::Granted(lease) => Some(lease.holder),
+            _ => None,
+        };
+
+        for steps in &polls {
+            let mut effects = Effects::default();
+            for step in steps {
+                index += 1;
+                let (command, before) = (command(step, index, &model.fences, &ledger), ledger.clone());
+                let applied = ledger.apply_tracked(index, command.clone(), &mut effects);
+                model.observe(&command, &applied, &before);
+            }
+
+            let delta = ledger.delta(&me, [(index, &effects)].into_iter()).unwrap();
+            let sent = delta.events.iter().flat_map(|(_, events)| events).filter_map(holder);
+            prop_assert!(sent.eq(effects.events.iter().filter_map(holder).filter(|n| *n == me)));
+            follower.patch(delta.rows).unwrap();
+            prop_assert_eq!(follower.encode().unwrap(), ledger.encode().unwrap());
+            prop_assert_eq!(&follower.positions, &ledger.positions);
+            prop_assert_eq!(&follower.written, &ledger.written);
+        }
+    }
 }

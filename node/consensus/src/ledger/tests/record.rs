@@ -85,7 +85,7 @@ fn a_new_version_resets_the_history() {
 fn histories_survive_a_snapshot() {
     let mut ledger = with_history();
     done(&mut ledger, 13, version(0, 1));
-    let read = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let read = ledger.reopened();
     assert_eq!(read.history(&name(), None), ledger.history(&name(), None));
     assert_eq!(read.edition(&name()), Some(plan(1)));
 }

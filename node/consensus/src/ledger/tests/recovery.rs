@@ -98,7 +98,10 @@ fn the_entry_must_match_the_command() {
 fn a_restored_state_round_trips_without_live_tokens_or_leases() {
     let ledger = restored(5);
     let bytes = ledger.encode().unwrap();
-    assert_eq!(Ledger::decode(&bytes).unwrap().encode().unwrap(), bytes);
+    assert_eq!(
+        Ledger::decode(&bytes).unwrap().reopened().encode().unwrap(),
+        bytes
+    );
     assert!(ledger.tokens().all(|t| !t.live) && ledger.leases().all(|l| !l.live));
     let mut removed = founded();
     removed.apply(20, recovered(0, Cause::QuorumLost, &[1]));

@@ -64,7 +64,7 @@ fn only_a_token_with_host_patterns_may_last() {
     }
     let longest = create_with(1, 1_000_000, 10 * YEAR_MS, &limited);
     done(&mut ledger, 10, longest);
-    let mut ledger = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    let mut ledger = ledger.reopened();
     let refused = refusal(&mut ledger, 11, admit(1, 6)).to_string();
     assert!(refused.contains("only hosts named host-5"), "{refused}");
     done(&mut ledger, 12, admit(1, 5));
@@ -167,7 +167,7 @@ fn a_token_with_host_patterns_grants_a_vote_only_if_it_says_so() {
         (RULES, &json!({}), false),
         (RULES_WITH_RESERVES - 1, &limited, false),
     ] {
-        let stored = |ledger: &Ledger| Ledger::decode(&ledger.encode().unwrap()).unwrap();
+        let stored = |ledger: &Ledger| ledger.reopened();
         let mut ledger = founded();
         ledger.apply(8, Command::Rules { version });
         done(&mut ledger, 9, create_with(1, 1, 60_000, terms));

@@ -66,7 +66,7 @@ fn stopped(mut ledger: Ledger) -> Ledger {
         1,
         &[(Health::Healthy, 8), (Health::Failing, 1)],
     );
-    Ledger::decode(&ledger.encode().unwrap()).unwrap()
+    ledger.reopened()
 }
 
 #[test]

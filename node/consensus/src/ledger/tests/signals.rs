@@ -59,7 +59,10 @@ fn store(by: u8, upstream: Upstream, signal: Signal) -> Command {
 fn emits_event(ledger: &mut Ledger, command: Command) -> bool {
     let events = done(ledger, 9, command).news;
     let bytes = ledger.encode().unwrap();
-    assert_eq!(Ledger::decode(&bytes).unwrap().encode().unwrap(), bytes);
+    assert_eq!(
+        Ledger::decode(&bytes).unwrap().reopened().encode().unwrap(),
+        bytes
+    );
     events == [LedgerEvent::Signal(host(1))]
 }
 

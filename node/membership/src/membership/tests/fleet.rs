@@ -142,7 +142,10 @@ fn a_node_talks_to_a_bounded_number_of_peers_at_any_size() {
         fleet.give(mover, Event::Profile(profile.clone()));
         fleet.run(secs(3));
         for host in fleet.hosts.values() {
-            assert_eq!(host.membership.profiles.of(&mover), Some(profile.clone()));
+            assert_eq!(
+                host.membership.profiles.of(&mover),
+                Some(profile.clone().into())
+            );
         }
         fleet.run(secs(90));
         assert!(fleet.hosts.values().all(|h| h.peers.len() <= MAX_NEIGHBORS));
