@@ -5,6 +5,17 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+/// How cases name PostgreSQL and Python, and what Debian 13 has instead.
+const TRIXIE_VERSIONS: [(&str, &str); 7] = [
+    ("postgresql/15", "postgresql/17"),
+    ("postgresql@15", "postgresql@17"),
+    ("postgresql-15", "postgresql-17"),
+    (" 15 main", " 17 main"),
+    (" 15 shop", " 17 shop"),
+    (" 15 standby", " 17 standby"),
+    ("python3.11", "python3.13"),
+];
+
 /// Maps a path within `/case` to the file that provides it.
 pub(crate) type Files = BTreeMap<String, PathBuf>;
 
@@ -118,7 +129,21 @@ pub(crate) fn compose(files: &Files, target: &Path) -> Result<(), String> {
         fs::create_dir_all(dir)
             .and_then(|()| fs::set_permissions(dir, fs::Permissions::from_mode(0o755)))
             .and_then(|()| fs::copy(source, &path))
+            .and_then(|_| adapt_to_release(&path))
             .map_err(|e| format!("cannot copy {} to /case: {e}", source.display()))?;
     }
     Ok(())
+}
+
+/// Replaces the versions of Debian 12 in a text file, if the hosts run Debian 13.
+fn adapt_to_release(path: &Path) -> std::io::Result<()> {
+    if std::env::var("HALE_GALLERY_RELEASE").as_deref() != Ok("trixie") {
+        return Ok(());
+    }
+
+    let adapt = |text: String, (old, new): &(&str, &str)| text.replace(old, new);
+    match String::from_utf8(fs::read(path)?) {
+        Ok(text) => fs::write(path, TRIXIE_VERSIONS.iter().fold(text, adapt)),
+        Err(_) => Ok(()),
+    }
 }

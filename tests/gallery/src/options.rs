@@ -41,6 +41,8 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
 
 Environment:
   HALE_BIN            The binary under test (default: the dev build)
+  HALE_GALLERY_RELEASE
+                      `trixie` runs the hosts on Debian 13 (default: bookworm)
   CI=true             Fail the run if a case is skipped";
 
 /// A reproducible random sample of the cases.
