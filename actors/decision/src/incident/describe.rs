@@ -99,9 +99,25 @@ pub fn describe(incident: &Incident) -> String {
 fn listed_events(incident: &Incident) -> impl Iterator<Item = &Event> {
     let events = incident.events.iter();
     let later = events.clone().skip(MAX_LISTED);
-    let causes = later.filter(|e| names_cause(e)).take(MAX_FURTHER_CAUSES);
+    let causes = later
+        .clone()
+        .filter(|e| names_cause(e))
+        .take(MAX_FURTHER_CAUSES);
+
+    // Once an outage is over, its events must not crowd out what the service has logged since.
+    let mut harm = incident
+        .symptoms
+        .iter()
+        .filter(|s| s.is_measured_harm())
+        .peekable();
+    let is_over = harm.peek().is_some() && harm.all(|s| s.ended_at.is_some());
+    let latest = later.max_by_key(|event| event.at).filter(|_| is_over);
+
     // The model reads only the start of a long text.
-    causes.chain(events.take(MAX_LISTED))
+    latest
+        .into_iter()
+        .chain(causes)
+        .chain(events.take(MAX_LISTED))
 }
 
 fn push_once(parts: &mut Vec<String>, part: String) {
