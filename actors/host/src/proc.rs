@@ -58,6 +58,21 @@ pub fn list() -> Result<Vec<i32>, ReadError> {
         .ok_or_else(|| ReadError::Unreadable("/proc is not mounted".into()))
 }
 
+/// Like [`list`], but without the kernel's threads where one file names them. They are most of an
+/// idle host's processes, and a periodic scan would read a file for each.
+pub fn list_programs() -> Result<Vec<i32>, ReadError> {
+    let mut pids = list()?;
+    if of(2).stat().is_ok_and(|parent| parent.is_kernel_thread) {
+        let children = file::text("/proc/2/task/2/children").unwrap_or_default();
+        let threads = children
+            .split_whitespace()
+            .filter_map(|pid| pid.parse().ok());
+        let threads: std::collections::BTreeSet<i32> = threads.chain([2]).collect();
+        pids.retain(|pid| !threads.contains(pid));
+    }
+    Ok(pids)
+}
+
 /// Returns all processes that this account may see.
 pub fn processes() -> Result<Vec<Process>, ReadError> {
     let read = |pid| of(pid).stat().if_visible().transpose();
@@ -78,10 +93,10 @@ pub fn each<T>(
     pids.iter().filter_map(read).collect()
 }
 
-/// Returns the processes that pass a test, without those that exit during it.
+/// Returns the programs that pass a test, without those that exit during it.
 pub fn select(mut test: impl FnMut(i32) -> Result<bool, ReadError>) -> Result<Vec<i32>, ReadError> {
     let mut selected = vec![];
-    for pid in list()? {
+    for pid in list_programs()? {
         if test(pid).optional()? == Some(true) {
             selected.push(pid);
         }

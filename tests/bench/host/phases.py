@@ -12,10 +12,14 @@ import faults
 from guest import incidents, must, records, shell
 
 WITH_HALE = socket.gethostname() == "with-hale"
-# Hale's collection interval. node_exporter is scraped as often, and Monit checks as often.
+# Hale's collection interval, at which memory is sampled too.
 INTERVAL = 30
+# The seconds between Monit's checks, and between scrapes of node_exporter. Hale checks every 2 s.
+# The defaults are those of Debian's monitrc and of Prometheus.
+PEERS = {"equal-intervals": (2, INTERVAL), "their-defaults": (120, 60)}
+CHECK_INTERVAL, SCRAPE_INTERVAL = PEERS.get(socket.gethostname(), (2, None))
 WARM_UP = 90
-FIX_TIMEOUT = 120
+FIX_TIMEOUT = 180
 TABLE = tomllib.loads(Path("/case/services.toml").read_text())
 SERVICES = {name: faults.Service(name, **row) for name, row in TABLE.items()}
 PORTS = {s.unit: s.port for s in SERVICES.values()} | {
@@ -51,7 +55,7 @@ def set_up(_):
     must("mkdir -p /etc/hale; touch /etc/hale/hale.toml; ln -s /usr/local/bin/hale /usr/bin/")
     must("cp /case/hale.service /etc/systemd/system/")
     checks = "".join(monit_check(unit, port) for unit, port in PORTS.items())
-    Path("/etc/monit/monitrc").write_text(f"set daemon {INTERVAL}\n{checks}")
+    Path("/etc/monit/monitrc").write_text(f"set daemon {CHECK_INTERVAL}\n{checks}")
     for unit in PORTS:
         shell(f"SYSTEMCTL_SKIP_SYSV=1 systemctl enable --no-reload {unit}")
     must(f"systemctl daemon-reload; systemctl start {' '.join(PORTS)}")
@@ -81,8 +85,8 @@ def cost(seconds):
     groups = {"CPU, % of a core": AGENTS, "systemd's CPU, % of a core": CGROUPS / "init.scope"}
     before, began = {name: cpu_seconds(g) for name, g in groups.items()}, time.monotonic()
     resident, anonymous = [], []
-    for _ in range(seconds // INTERVAL):
-        if not WITH_HALE:
+    for cycle in range(seconds // INTERVAL):
+        if not WITH_HALE and cycle * INTERVAL % SCRAPE_INTERVAL == 0:
             must("curl -fsS 127.0.0.1:9100/metrics; pgrep monit")
         time.sleep(INTERVAL)
         resident.append(memory_mb("VmRSS"))
@@ -112,7 +116,8 @@ def crash_once(unit):
 
 def crash(_):
     figures = {}
-    for unit in CRASHED:
+    # With a long interval, 3 samples would only show where in the cycle each crash fell.
+    for unit in CRASHED if CHECK_INTERVAL <= INTERVAL else ():
         # A crash may come at any time in a cycle.
         time.sleep(5 + random.uniform(0, INTERVAL))
         for label, value in crash_once(unit):
@@ -131,7 +136,7 @@ def outage(seconds):
     return figures
 
 
-if socket.gethostname() not in ("with-hale", "with-peers"):
+if socket.gethostname() not in ("with-hale", *PEERS):
     sys.exit("this script breaks the host that it runs on; use tests/bench/host/run")
 PHASES = {"set_up": set_up, "idle": cost, "crash": crash, "outage": outage}
 print(json.dumps(PHASES[sys.argv[1]](int(sys.argv[2]))))

@@ -26,7 +26,7 @@ pub struct Daemon {
 
 /// Lists the daemons on this host, those of the lowest user IDs first.
 pub fn daemons() -> Vec<Daemon> {
-    let pids = proc::list().unwrap_or_default().into_iter();
+    let pids = proc::list_programs().unwrap_or_default().into_iter();
     let claimed = std::collections::BTreeSet::from_iter(pids.filter_map(claim));
     let daemon = |(uid, pid, kind)| Daemon {
         pid,

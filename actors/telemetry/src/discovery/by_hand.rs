@@ -129,7 +129,7 @@ fn find(listeners: &BTreeMap<u64, SocketAddr>) -> Vec<Known> {
     if listeners.is_empty() {
         return vec![];
     }
-    let pids = proc::list().unwrap_or_default().into_iter();
+    let pids = proc::list_programs().unwrap_or_default().into_iter();
     let pids = pids.filter(|pid| is_unmanaged(*pid));
     pids.filter_map(|pid| describe(pid, listeners)).collect()
 }

@@ -36,7 +36,7 @@ pub fn running_units() -> Vec<RunningUnit> {
     let listening = listening();
     let sockets = net::unix_paths().unwrap_or_default();
     let mut units: HashMap<String, RunningUnit> = HashMap::new();
-    for pid in proc::list().unwrap_or_default() {
+    for pid in proc::list_programs().unwrap_or_default() {
         let process = proc::of(pid);
         if started_at.elapsed() > SCAN_TIMEOUT {
             tracing::warn!("unit discovery timed out; some units may be missing");

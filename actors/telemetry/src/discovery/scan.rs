@@ -46,7 +46,7 @@ pub struct Scan {
 
 /// Lists the candidates. This reads one small file per process.
 pub fn candidates() -> Vec<Candidate> {
-    let pids = proc::list().unwrap_or_default().into_iter();
+    let pids = proc::list_programs().unwrap_or_default().into_iter();
     let mut all: Vec<_> = pids.filter_map(candidate).collect();
     all.sort_by_key(|candidate| (candidate.uid, candidate.pid));
     all.truncate(MAX_CANDIDATES);

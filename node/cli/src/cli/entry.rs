@@ -31,6 +31,8 @@ pub fn main() -> ExitCode {
     tls::install_provider();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
+        // Longer than a collection cycle, which would otherwise start new threads.
+        .thread_keep_alive(std::time::Duration::from_secs(45))
         .thread_name("hale")
         .enable_all()
         .build();

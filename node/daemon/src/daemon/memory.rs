@@ -5,11 +5,14 @@
 use hale_host::proc;
 use hale_support::next_tick;
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(12);
 /// Growth of the resident memory that is worth a release.
 const MIN_GROWTH_BYTES: usize = 2 << 20;
+/// Within this time after a release, every routine task has run and brought its pages back. With
+/// less, their return would count as growth, and the node would release and reload them for ever.
+const SETTLING_PERIOD: Duration = Duration::from_secs(75);
 
 /// Gives each large allocation its own mapping. sled allocates 34 MB of zeros in blocks of 512 KiB
 /// and more, which glibc would otherwise take from the heap and fill. Limits the arenas, of which
@@ -27,17 +30,21 @@ pub(super) fn tune_allocator() {
 
 /// Releases what the node has stopped using, until it is aborted.
 pub(super) async fn release_when_idle() {
-    // The size once the pages that an idle node needs have come back. `None` just after a release.
-    let mut settled = Some(0);
+    // The size once the pages that an idle node needs have come back, and until when they do.
+    let (mut settled, mut settles_at) = (0, Instant::now());
     loop {
         next_tick(CHECK_INTERVAL).await;
         let is_idle = hale_playbooks::release_unused();
         let resident = resident_bytes().unwrap_or(0);
-        if resident > *settled.get_or_insert(resident) + MIN_GROWTH_BYTES && is_idle {
-            let _ = tokio::task::spawn_blocking(release).await;
-            settled = None;
-        } else if !is_idle {
+
+        if !is_idle {
             let _ = tokio::task::spawn_blocking(trim_heap).await;
+            settles_at = Instant::now();
+        } else if Instant::now() < settles_at {
+            settled = resident;
+        } else if resident > settled + MIN_GROWTH_BYTES {
+            let _ = tokio::task::spawn_blocking(release).await;
+            (settled, settles_at) = (0, Instant::now() + SETTLING_PERIOD);
         }
     }
 }

@@ -47,7 +47,10 @@ impl Context {
         let config = self.deps.config.current();
         let names = config.local_services();
         let facts = Vec::from_iter(names.iter().map(|name| self.facts_with_port(&config, name)));
-        let found = connections::read(&facts, watches).await;
+        let found = match facts.is_empty() {
+            true => Ok(vec![]),
+            false => connections::read(&facts, watches).await,
+        };
         let found = found
             .inspect_err(|error| tracing::debug!(%error, "cannot read the services' connections"));
         let addresses = tokio::task::spawn_blocking(net::own_addresses).await;

@@ -1,5 +1,6 @@
 //! Monitors systemd: reports failed units and whether the units of the host's services are running.
 
+mod client;
 mod endings;
 mod history;
 mod open_files;
@@ -22,7 +23,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Bounds for the poll interval, whatever the collection interval. Each poll starts programs.
+/// Bounds for the poll interval, whatever the collection interval.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -334,6 +335,7 @@ impl Sensor for Units {
         };
         self.suspended = std::mem::take(&mut previous.suspended);
         self.histories = std::mem::take(&mut previous.histories);
+        self.readings.client = std::mem::take(&mut previous.readings.client);
         let triggers = std::mem::take(&mut previous.triggers).into_iter();
         self.triggers = triggers
             .filter(|(_, unit)| self.is_monitored(unit))

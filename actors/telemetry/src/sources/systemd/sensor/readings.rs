@@ -1,10 +1,10 @@
 //! Queries systemd only about the units that may have changed. It computes every property of a unit
-//! for `systemctl show`, which costs both sides several milliseconds.
+//! for each query, which costs both sides several milliseconds.
 
-use super::runner;
-use super::state::{self, Unit};
+use super::client::Client;
+use super::state::Unit;
 use hale_host::unit::sockets;
-use hale_host::{Systemd, container, proc, systemd};
+use hale_host::{container, proc, systemd};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,6 +18,7 @@ const MAX_AGE: Duration = Duration::from_secs(300);
 /// The units of the last query.
 #[derive(Debug, Default)]
 pub(super) struct Readings {
+    pub(super) client: Client,
     units: BTreeMap<String, (Instant, Unit)>,
     /// When a unit had last started or ended, before that query.
     changed_at: Option<SystemTime>,
@@ -36,8 +37,8 @@ fn still_runs(unit: &Unit) -> bool {
 }
 
 impl Readings {
-    /// Returns the `monitored` and the failed units. Between the polls that are due, it starts a
-    /// program only after a sign of a change.
+    /// Returns the `monitored` and the failed units. Between the polls that are due, it queries
+    /// systemd only after a sign of a change.
     pub(super) async fn read(
         &mut self,
         monitored: BTreeSet<String>,
@@ -51,31 +52,45 @@ impl Readings {
             _ => still_runs(unit),
         };
         let is_unchanged = changed_at.is_some() && self.changed_at.take() == changed_at;
+
+        // A due poll always lists the failed units, which also proves that the bus still responds.
         if is_due || !is_unchanged || !self.units.values().all(is_steady) {
-            self.query(monitored).await?;
+            let is_quiet = !self.client.may_have_changed().await && is_unchanged;
+            self.query(monitored, is_quiet).await?;
         }
         self.changed_at = changed_at;
         Ok(self.units.values().map(|(_, unit)| unit.clone()).collect())
     }
 
-    async fn query(&mut self, monitored: BTreeSet<String>) -> Result<(), hale_host::Error> {
-        let systemd = Systemd::new(runner());
-        let mut listed = systemd.list_units("failed,deactivating").await?;
+    async fn query(
+        &mut self,
+        monitored: BTreeSet<String>,
+        is_quiet: bool,
+    ) -> Result<(), hale_host::Error> {
+        let mut listed = self.client.list_units("failed,deactivating").await?;
         listed.retain(|unit| !container::is_health_check_unit(unit));
+
+        // Keep the units that are known to be unchanged. Only a signal tells that of one without a
+        // process, such as a socket or a timer.
         self.units.retain(|id, (at, unit)| {
+            let is_at_rest = is_quiet
+                && unit.main_pid == 0
+                && unit.has_daemon != Some(true)
+                && unit.active != "failed";
             monitored.contains(id)
                 && !listed.contains(id)
                 && at.elapsed() < MAX_AGE
-                && still_runs(unit)
+                && (is_at_rest || still_runs(unit))
         });
-        let accepting = accepting_sockets(&systemd, &mut listed).await?;
+
+        let accepting = accepting_sockets(&mut self.client, &mut listed).await?;
         listed.truncate(MAX_FAILED);
         let unknown = monitored
             .iter()
             .chain(&listed)
             .filter(|id| !self.units.contains_key(*id));
         let unknown = Vec::from_iter(BTreeSet::from_iter(unknown));
-        for unit in state::parse(&systemd.show(&unknown, state::PROPERTIES).await?) {
+        for unit in self.client.show(&unknown).await? {
             if unit.active == "failed" || monitored.contains(&unit.id) || !listed.contains(&unit.id)
             {
                 self.units.insert(unit.id.clone(), (Instant::now(), unit));
@@ -92,14 +107,14 @@ impl Readings {
 /// Takes the instances of sockets with `Accept=yes` out of the `failed` units, and returns their
 /// sockets. systemd keeps each such instance until someone resets it.
 async fn accepting_sockets(
-    systemd: &Systemd,
+    client: &mut Client,
     failed: &mut Vec<String>,
 ) -> Result<Vec<Unit>, hale_host::Error> {
     let connections =
         BTreeSet::from_iter(failed.iter().filter_map(|id| sockets::connection_of(id)));
     let names = BTreeSet::from_iter(connections.iter().map(|(socket, _)| socket));
     let names = Vec::from_iter(names.into_iter().take(MAX_FAILED));
-    let mut all = state::parse(&systemd.show(&names, state::PROPERTIES).await?);
+    let mut all = client.show(&names).await?;
     all.retain(|socket| socket.accepted.is_some());
 
     for socket in &mut all {
