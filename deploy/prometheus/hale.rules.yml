@@ -128,7 +128,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A recurring incident has waited for its root cause for 4 hours"
-          description: "It is not remediated unattended until `hale note close` records the cause."
+          description: "Record the cause with `hale note close`."
       - alert: HaleBudgetSpent
         expr: max by (budget) (hale_budget_used >= hale_budget_allowed)
         for: 30m

@@ -13,6 +13,7 @@ import journey
 import looks
 import outage
 import sandbox
+import services
 import visitor
 from checks import Report
 from playwright.sync_api import sync_playwright
@@ -27,12 +28,15 @@ TESTS = [
     looks.the_theme_can_be_chosen,
     journey.a_quiet_cluster_is_healthy,
     changes.the_empty_page_lists_snapshots_and_skipped_files,
+    services.a_service_shows_its_evidence_gaps_and_remedies,
+    services.a_scope_hides_other_services,
     changes.an_edit_is_shown_as_inert_text_without_its_secret,
     changes.a_file_that_is_gone_is_a_risk_within_the_scope,
     changes.filters_and_scopes_apply,
     journey.another_hosts_incident_arrives_without_a_reload,
     journey.a_notification_leads_through_the_login_to_the_alert,
     changes.the_incident_its_request_and_its_message_show_the_edit,
+    services.a_failing_service_comes_first,
     access.a_viewer_cannot_approve,
     access.a_scope_hides_other_hosts,
     access.a_hidden_incident_does_not_make_its_host_healthy,
@@ -43,11 +47,13 @@ TESTS = [
     journey.a_dry_run_changes_nothing,
     looks.every_page_opens,
     journey.an_approved_plan_is_verified_live,
+    services.a_fix_is_listed,
     journey.the_downloaded_proof_verifies_offline,
     journey.a_manual_run_needs_two_people_and_can_be_denied,
     journey.maintenance_and_a_freeze_start_and_end,
     journey.the_page_outlives_the_leader,
     changes.a_dead_host_is_named,
+    services.a_dead_hosts_service_is_unknown,
     journey.a_page_says_when_it_is_stale,
     journey.pages_load_only_from_their_node_without_errors,
 ]

@@ -55,6 +55,7 @@ pub mod service;
 pub mod space;
 pub mod stack;
 pub mod store;
+pub mod traits;
 pub mod trigger;
 pub mod unit;
 pub mod upstreams;

@@ -29,6 +29,7 @@ mod worker;
 pub(crate) mod fuzz;
 
 pub use closings::Closings;
+pub use coverage::Coverage;
 pub use flow::{Flow, Learned};
 pub use queues::RedisServer;
 pub use requests::Rates;
@@ -85,6 +86,7 @@ struct Shared {
     proxy: Option<String>,
     /// Whether it is a proxy whose latest failures are not in the access log of its upstream.
     answers_itself: bool,
+    coverage: Option<Coverage>,
 }
 
 struct Finding {
@@ -178,7 +180,7 @@ pub(crate) fn recent(service: &str) -> Option<u8> {
 
 /// Returns whether a service has served clients within a period that ends now, or `None` if it has
 /// never been seen to serve any.
-pub(crate) fn has_served_within(service: &str, period: Duration) -> Option<bool> {
+pub fn has_served_within(service: &str, period: Duration) -> Option<bool> {
     let served_at = lock(&SERVICES).get(service)?.served_at?;
     Some(served_at.elapsed() + POLL_LAG < period)
 }

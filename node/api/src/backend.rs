@@ -88,6 +88,13 @@ pub trait HostBackend {
     /// Reads a service's recent log.
     async fn service_log(&self, host: HostName, service: ServiceName) -> Reply<crate::ServiceLog>;
 
+    /// Lists the services in the caller's scope, with the coverage of a named one.
+    async fn services(
+        &self,
+        host: Option<HostName>,
+        service: Option<ServiceName>,
+    ) -> Reply<crate::ServiceList>;
+
     /// Looks for the risks in the caller's scope.
     async fn risks(
         &self,

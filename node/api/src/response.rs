@@ -15,6 +15,7 @@ mod progress;
 mod publish;
 mod risks;
 mod series;
+mod services;
 pub(crate) mod untyped;
 
 pub use alerts::*;
@@ -30,6 +31,7 @@ pub use progress::*;
 pub use publish::*;
 pub use risks::*;
 pub use series::*;
+pub use services::*;
 
 use hale_model::chain::Entry;
 use hale_model::decision::{Decision, Route};

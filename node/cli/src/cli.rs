@@ -45,6 +45,7 @@ mod restore;
 mod risks;
 mod saved_login;
 mod scope;
+mod services;
 mod silence;
 mod stats;
 mod status;
@@ -98,6 +99,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::WhyNot(args) => why_not::run(args, &client()?, out).await,
         ClientCommand::Changes(args) => changes::run(args, &client()?, out).await,
         ClientCommand::Map(args) => map::run(args, &client()?, out).await,
+        ClientCommand::Services(args) => services::run(args, &client()?, out).await,
         ClientCommand::Risks(args) => risks::run(args, &client()?, out).await,
         ClientCommand::Facts(args) => facts::run(args, &client()?, out).await,
         ClientCommand::Approve(args) => approvals::approve(args, &client()?, out).await,

@@ -13,7 +13,9 @@ const SETTLE_DELAY_MS = 1000;
 // How long a chart keeps the readout that the pointer selected.
 const READOUT_HOLD_MS = 4000;
 const THEMES = ["auto", "dark", "light"];
-const SHORTCUTS = { o: 0, i: 1, a: 2, d: 3, h: 4, p: 5, l: 6, c: 7 };
+const SHORTCUTS = {
+  o: "", s: "services", i: "incidents", a: "approvals", d: "changes", h: "hosts", p: "playbooks", l: "audit", c: "cluster",
+};
 
 const byId = (id) => document.getElementById(id);
 
@@ -177,7 +179,7 @@ function onKey(event) {
     event.preventDefault();
     search.focus();
   } else if (previousKey === "g") {
-    byId("menu").children[SHORTCUTS[event.key]]?.click();
+    byId("menu").querySelector(`[href="/ui/${SHORTCUTS[event.key]}"]`)?.click();
   }
   previousKey = event.key;
 }

@@ -16,6 +16,7 @@ pub(crate) mod overview;
 pub(crate) mod playbook;
 pub(crate) mod playbooks;
 pub(crate) mod risks;
+pub(crate) mod services;
 
 use crate::client::Client;
 use crate::params::Params;

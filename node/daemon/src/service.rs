@@ -34,6 +34,7 @@ mod playbooks;
 mod publish;
 mod risks;
 mod run_permission;
+mod services;
 mod sources;
 mod status;
 mod tokens;
@@ -78,6 +79,7 @@ pub(crate) struct NodeState {
     pub(crate) slots: Slots,
     pub(crate) notifier: hale_pipeline::Notifier,
     pub(crate) deploys: hale_pipeline::Deploys,
+    pub(crate) services: hale_pipeline::Services,
     pub(crate) known_good: hale_pipeline::KnownGood,
     pub(crate) history: Arc<hale_pipeline::History>,
     pub(crate) map: Arc<hale_pipeline::map::Map>,

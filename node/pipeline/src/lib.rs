@@ -39,6 +39,7 @@ mod safety;
 mod schemas;
 mod secrets;
 mod senders;
+mod services;
 mod spacing;
 pub mod step_helper;
 mod supervisor;
@@ -68,6 +69,7 @@ pub use history::History;
 pub use known_good::KnownGood;
 pub use notify::Notifier;
 use ractor::{Actor, ActorRef};
+pub use services::Services;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -267,6 +269,11 @@ impl Pipeline {
     /// Returns this host's deploys.
     pub fn deploys(&self) -> Deploys {
         Deploys(Arc::downgrade(&self.context))
+    }
+
+    /// Returns the view of this host's services.
+    pub fn services(&self) -> Services {
+        Services(Arc::downgrade(&self.context))
     }
 
     /// Returns the sender of notifications.

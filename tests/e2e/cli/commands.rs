@@ -182,6 +182,7 @@ fn the_json_flag_makes_every_command_print_json() {
     for args in [
         &["status"][..],
         &["ui"],
+        &["services"],
         &["incidents"],
         &["incidents", "--state", "all"],
         &["approve"],

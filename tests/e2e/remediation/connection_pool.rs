@@ -152,6 +152,11 @@ fn an_exhausted_connection_pool_is_remediated_unattended() {
     chain.assert_sound();
     let verified = node.cli(&["audit", "verify", "--json"]).succeeded().json();
     assert_eq!(verified["valid"], true, "{verified}");
+    wait_until(
+        "the refusal of clients counts as an outage",
+        WAIT_TIMEOUT,
+        || node.get("/v1/stats")["outages"]["by_service"]["postgresql"]["count"] == 1,
+    );
     print_timings(took, served_again, (leaked.len(), terminated), &mut events);
 }
 

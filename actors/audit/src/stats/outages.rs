@@ -130,11 +130,14 @@ impl Collector {
             {
                 continue;
             }
+
+            let last = members().max_by_key(|i| i.harm.span(range.end).map(|(_, until)| until));
+            let has_held = last.is_some_and(|i| !i.harm.is_disproved);
             let ending = match () {
                 () if members().any(|i| i.harm.lasts()) => &mut all.ongoing,
-                () if has(Ending::Attended) => &mut all.fixed_with_approval,
+                () if has_held && has(Ending::Attended) => &mut all.fixed_with_approval,
                 () if members().any(|i| i.harm.manual_fix.is_some()) => &mut all.fixed_by_a_person,
-                () if has(Ending::Unattended) => &mut all.fixed_alone,
+                () if has_held && has(Ending::Unattended) => &mut all.fixed_alone,
                 () => &mut all.ended_otherwise,
             };
             let rehearsed = match members().filter_map(|i| self.rehearsed.get(&i.id)).max() {
@@ -245,6 +248,17 @@ mod tests {
             [0, 120, 200].map(|from| total(&all, from)),
             [(1, 2.0), (1, 1.0), (0, 0.0)]
         );
+    }
+
+    #[test]
+    fn an_outage_lasts_for_as_long_as_the_verdict_disproves_its_end() {
+        let mut shop = down("a", "shop", 0..60, None);
+        shop.harm.still_fails(Timestamp::from_secs(65));
+        assert_eq!(total(&[shop.clone()], 0), (1, 1.0));
+
+        shop.harm.is_disproved = true;
+        shop.harm.still_fails(Timestamp::from_secs(180));
+        assert_eq!(total(&[shop], 0), (1, 3.0));
     }
 
     #[test]

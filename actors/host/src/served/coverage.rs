@@ -5,7 +5,39 @@ use super::logs::{self, Tail};
 use crate::facts::health;
 use crate::health::{Probe, answers};
 use crate::manager::Managed;
+use hale_model::sync::lock;
 use std::path::PathBuf;
+
+/// The evidence about a service.
+#[derive(Debug, Clone, Default)]
+pub struct Coverage {
+    /// What Hale reads, each as the object of "sees".
+    pub seen: Vec<String>,
+    /// What it lacks, each as a predicate of "Hale".
+    pub gaps: Vec<String>,
+}
+
+impl Coverage {
+    /// Returns what the sensor has last published for a service.
+    pub fn of(service: &str) -> Option<Self> {
+        lock(&super::SERVICES).get(service)?.coverage.clone()
+    }
+
+    /// Makes this the result of [`Self::of`].
+    pub fn publish(self, service: &str) {
+        lock(&super::SERVICES)
+            .entry(service.into())
+            .or_default()
+            .coverage = Some(self);
+    }
+}
+
+impl std::fmt::Display for Coverage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "sees {}", self.seen.join(", "))?;
+        self.gaps.iter().try_for_each(|gap| write!(f, "; {gap}"))
+    }
+}
 
 impl Watch {
     /// Returns whether Hale has read requests from a log that it still understands.
@@ -44,7 +76,7 @@ impl Watch {
 
     /// Describes the evidence and its gap. `others` names the evidence from sensors, and `is_proxied`
     /// is true if a proxy logs its requests.
-    pub fn coverage(&self, others: &[&str], is_proxied: bool) -> String {
+    pub fn coverage(&self, others: &[&str], is_proxied: bool) -> Coverage {
         let probes = health::probes(&self.target);
         let proven = answers::proven(self.name());
         let mut seen = Vec::from_iter(Managed::of(&self.target).map(|managed| match managed {
@@ -60,6 +92,7 @@ impl Watch {
         seen.extend(probes.iter().filter(is_listed).map(Probe::target));
         seen.extend(proven.iter().map(|(_, probe)| probe.clone()));
         seen.extend(others.iter().map(ToString::to_string));
+
         let has_log = self.has_access_log();
         let further = [
             (has_log, "its access log"),
@@ -73,12 +106,14 @@ impl Watch {
                 .map(|(_, text)| text.to_owned()),
         );
         seen.extend(self.flow.evidence());
+
         let is_web =
             |(_, probe): &(_, String)| probe.starts_with("HTTP") && !probe.ends_with("doubt");
         let has_request =
             probes.iter().any(|probe| matches!(probe, Probe::Http(_))) || proven.iter().any(is_web);
         let name = self.name();
         let unread = self.unread_log();
+
         let gap = match (has_request, has_log || is_proxied) {
             (true, true) => None,
             _ if !others.is_empty() || self.flow.has_queue() => None,
@@ -108,23 +143,16 @@ impl Watch {
                 ))
             }
         };
-        let seen = if seen.is_empty() {
-            "only its log and processes".into()
-        } else {
-            seen.join(", ")
-        };
-        let seen = match unread {
-            Some(unread) => format!("{seen}; {unread}"),
-            None => seen,
-        };
-        let seen = match self.flow.gap() {
-            Some(gap) => format!("{seen}; {gap}"),
-            None => seen,
-        };
-        match gap {
-            Some((missed, setting)) => format!("sees {seen}; would miss {missed}; add {setting}"),
-            None => format!("sees {seen}"),
+
+        if seen.is_empty() {
+            seen.push("only its log and processes".into());
         }
+        let gap = gap.map(|(missed, setting)| format!("would miss {missed}; add {setting}"));
+        let gaps = [unread, self.flow.gap(), gap]
+            .into_iter()
+            .flatten()
+            .collect();
+        Coverage { seen, gaps }
     }
 }
 
@@ -139,7 +167,7 @@ mod tests {
         let mut after = |text: &str, has_requests| {
             let tail = watch.logs.entry(path.clone()).or_default();
             tail.note(text, has_requests);
-            watch.coverage(&[], false)
+            watch.coverage(&[], false).to_string()
         };
         let seen = "its access log";
         let unknown = "finds no request in the lines of /var/log/shop/access.log";

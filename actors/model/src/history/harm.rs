@@ -1,7 +1,7 @@
 //! The part of an incident's history that outages are counted from.
 
 use crate::cause::Kind;
-use crate::{Incident, IncidentId, SymptomKind, Timestamp};
+use crate::{EventKind, Incident, IncidentId, Symptom, SymptomKind, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -27,6 +27,9 @@ pub struct Harm {
     pub manual_fix: Option<String>,
     /// The incident whose run ended it, if that is no outage itself, such as one about a proxy's log.
     pub fixed_with: Option<IncidentId>,
+    /// Whether the verdict on the service did not confirm the end of its symptoms. No run then
+    /// counts as its fix.
+    pub is_disproved: bool,
 }
 
 /// The period of one symptom.
@@ -40,19 +43,51 @@ pub struct Downtime {
     pub until: Option<Timestamp>,
 }
 
-impl Harm {
-    /// Adds an incident's current state. It has only the latest period of each symptom.
-    pub fn observe(&mut self, incident: &Incident) {
-        use SymptomKind::{Check, Down, Requests};
-        let failures = incident
+impl Incident {
+    /// Returns the symptoms during which the service does not serve its clients.
+    pub fn failures(&self) -> impl Iterator<Item = &Symptom> {
+        use SymptomKind::{Check, Down, Limit, Requests};
+
+        // A limit that is near has the same symptom as one at which clients are refused.
+        let is_reached = |symptom: &Symptom| {
+            let refusal = match symptom.key.split(':').next() {
+                Some("connections") => EventKind::DatabaseConnectionsExhausted,
+                Some("files") => EventKind::UnitOpenFilesExhausted,
+                _ => return false,
+            };
+            self.events.iter().any(|event| event.kind == refusal)
+        };
+
+        let harmful = self
             .symptoms
             .iter()
-            .filter(|s| s.is_measured_harm() && matches!(s.kind, Down | Check | Requests));
+            .filter(|symptom| symptom.is_measured_harm());
+        harmful.filter(move |s| {
+            matches!(s.kind, Down | Check | Requests) || s.kind == Limit && is_reached(s)
+        })
+    }
+}
+
+impl Harm {
+    /// Prolongs an outage whose symptoms have ended, because the service still fails.
+    pub fn still_fails(&mut self, now: Timestamp) {
+        if self.is_disproved
+            && !self.lasts()
+            && let Some(last) = self.periods.iter_mut().max_by_key(|period| period.until)
+        {
+            last.until = last.until.max(Some(now));
+        }
+    }
+
+    /// Adds an incident's current state. It has only the latest period of each symptom.
+    pub fn observe(&mut self, incident: &Incident) {
+        let failures = incident.failures();
         let mut current = Vec::from_iter(failures.map(|s| Downtime {
             kind: s.kind,
             from: s.since,
             until: s.ended_at.or(incident.resolved_at),
         }));
+
         if incident.events.iter().any(|e| {
             e.fields
                 .get("fault")
@@ -60,11 +95,19 @@ impl Harm {
         }) {
             self.cause = Some("the host is down".into());
             current.push(Downtime {
-                kind: Down,
+                kind: SymptomKind::Down,
                 from: incident.opened_at,
                 until: incident.resolved_at,
             });
         }
+        if current
+            .iter()
+            .any(|period| period.kind == SymptomKind::Limit)
+        {
+            self.cause
+                .get_or_insert_with(|| Kind::ResourceLimit.description().into());
+        }
+
         self.periods.retain(|old| {
             !current
                 .iter()

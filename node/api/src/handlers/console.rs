@@ -18,6 +18,10 @@ const ROOT_PAGE: &str = "<!doctype html><html lang=\"en\"><title>Hale</title>\
 pub(crate) async fn fleet(c: Call) -> Reply<Fleet> {
     let mut fleet = c.backend().fleet().await?;
     fleet.hosts.retain(|view| c.check_host(&view.host).is_ok());
+    fleet
+        .watched
+        .retain(|host, service| c.sees(host, Some(service)));
+    fleet.watched.sort();
     fleet.count_incidents(|row| c.sees(&row.host, row.service.as_ref()));
     for view in fleet.hosts.iter_mut().filter(|h| !c.sees(&h.host, None)) {
         view.problems.clear();

@@ -47,6 +47,12 @@ pub(crate) async fn changes(c: Call) -> Reply<ChangeList> {
     c.backend().changes(query).await
 }
 
+pub(crate) async fn services(c: Call) -> Reply<crate::ServiceList> {
+    let (host, service) = (c.resolve(c.parsed("host")?), c.parsed("service")?);
+    check_filters(&c, host.as_ref(), service.as_ref())?;
+    c.backend().services(host, service).await
+}
+
 pub(crate) async fn risks(c: Call) -> Reply<crate::RiskList> {
     let (host, service) = (c.resolve(c.parsed("host")?), c.parsed("service")?);
     check_filters(&c, host.as_ref(), service.as_ref())?;

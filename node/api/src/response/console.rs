@@ -55,6 +55,9 @@ pub struct Fleet {
     pub incidents: Vec<IncidentRow>,
     /// The pause between two rounds of requests to the hosts.
     pub poll_interval_ms: u64,
+    /// The services, and the latest deploys.
+    #[serde(default)]
+    pub watched: super::ServiceList,
 }
 
 impl Fleet {

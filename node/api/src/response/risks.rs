@@ -21,15 +21,23 @@ pub struct RiskList {
 impl RiskList {
     /// Returns the route's path with these filters.
     pub fn path(host: Option<&HostName>, service: Option<&ServiceName>) -> String {
-        let filters = [
-            host.map(|name| format!("host={name}")),
-            service.map(|name| format!("service={name}")),
-        ];
-        format!(
-            "/v1/risks?{}",
-            Vec::from_iter(filters.into_iter().flatten()).join("&")
-        )
+        filtered("/v1/risks", host, service)
     }
+}
+
+pub(super) fn filtered(
+    path: &str,
+    host: Option<&HostName>,
+    service: Option<&ServiceName>,
+) -> String {
+    let filters = [
+        host.map(|name| format!("host={name}")),
+        service.map(|name| format!("service={name}")),
+    ];
+    format!(
+        "{path}?{}",
+        Vec::from_iter(filters.into_iter().flatten()).join("&")
+    )
 }
 
 /// A risk on one host.

@@ -172,6 +172,14 @@ impl HostBackend for Fake {
         Ok(Default::default())
     }
 
+    async fn services(
+        &self,
+        _: Option<HostName>,
+        _: Option<hale_model::ServiceName>,
+    ) -> Reply<hale_api::ServiceList> {
+        Ok(Default::default())
+    }
+
     async fn risks(
         &self,
         _: Option<HostName>,

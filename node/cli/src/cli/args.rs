@@ -29,6 +29,7 @@ Getting started:
   hale init --admin NAME    create a cluster and its first admin
   hale join                 add this host to a cluster
   hale status               show the node's status
+  hale services             list the services, and whether they work
   hale ui                   print a login link for the web console
   hale changes              list what changed on the services
   hale why INCIDENT         explain what Hale did about an incident
@@ -152,6 +153,8 @@ pub(crate) enum ClientCommand {
     Ui(super::ui::UiArgs),
     /// Let an AI assistant read incidents and propose runs (Model Context Protocol)
     Mcp(super::mcp::McpArgs),
+    /// List the services, or show what Hale sees of one and would do for it
+    Services(super::services::ServicesArgs),
     /// List incidents, or show one with its evidence
     Incidents(incidents::IncidentsArgs),
     /// Explain an incident or an alert: its cause, what Hale did, and its timeline

@@ -138,6 +138,7 @@ pub(super) async fn run(args: DeployArgs, globals: &Globals, out: &Out) -> Exit 
                 expires_at,
                 ..
             } = deploy;
+
             out.done(
                 Style::Good,
                 "Began",

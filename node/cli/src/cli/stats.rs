@@ -24,7 +24,8 @@ Examples:
   hale stats --from 30d --html report.html
 
 An outage is a time in which a service did not serve its clients. Incidents with one cause are one
-outage. Maintenance does not count, nor does a failure that ends within 15 s without a fix.
+outage. Maintenance does not count, nor does a failure that ends within 15 s without a fix. A run
+counts as the fix only if the verdict on the service confirmed it.
 
 Every incident counts, with or without an audit record. DETECT is the median time from the last
 passing check, or else the first abnormal signal, to the incident. RESOLVE is the median time from
@@ -151,6 +152,7 @@ fn print_deploys(f: &hale_model::stats::DeployFigures, out: &Out) -> Result<(), 
             count(f.expired)
         ),
     )?;
+
     if let Some(times) = f.time_to_recover {
         out.fact(
             "to recover",

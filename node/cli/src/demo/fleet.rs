@@ -202,6 +202,8 @@ terminals = false
 {cluster}
 [telemetry]
 interval = "{interval}"
+kernel = false
+systemd = false
 
 # The demo remediates only its own faults, never those of the machine that it runs on.
 [[baseline.overrides]]

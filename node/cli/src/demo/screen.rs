@@ -283,6 +283,7 @@ impl Screen {
         let cluster: &[&str] = if several { &["members", "voters"] } else { &[] };
         let always = [
             "ui",
+            "services",
             "changes",
             "incidents --state all",
             "audit tail",

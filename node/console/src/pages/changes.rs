@@ -68,7 +68,7 @@ fn results(v: &Visit, list: &ChangeList) -> Markup {
     }
 }
 
-fn deploy(v: &Visit, deploy: &Deploy) -> Markup {
+pub(super) fn deploy(v: &Visit, deploy: &Deploy) -> Markup {
     let tone = match deploy.state {
         DeployState::Works => Tone::Good,
         DeployState::Undone | DeployState::Expired => Tone::Warn,

@@ -1,6 +1,6 @@
-//! `/ui/`: the alerts, what else needs a person, the health of all hosts, and the last 30 days.
+//! `/ui/`: what needs a person, the services, the latest fixes and deploys, and the hosts.
 
-use super::{Visit, list};
+use super::{Visit, list, services};
 use crate::background::State;
 use crate::params::url;
 use crate::view::approval::{impact_badge, time_left};
@@ -22,6 +22,7 @@ const STATS_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 const MAX_LISTED: usize = 10;
 /// The number of alerts that are shown with their briefings.
 const MAX_CARDS: usize = 3;
+const MAX_SERVICES: usize = 15;
 
 /// Everything that is open, by who is working on it.
 struct Triage<'a> {
@@ -103,12 +104,13 @@ impl<'a> Triage<'a> {
 }
 
 pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
-    let (alerts, fleet, windows, notes, stats) = tokio::join!(
+    let (alerts, fleet, windows, notes, stats, fixes) = tokio::join!(
         super::alerts::fetch(v, "open"),
         v.api.get::<Fleet>("/v1/fleet"),
         list::<Window>(&v.api, "/v1/maintenance?consistency=stale"),
         list::<Note>(&v.api, "/v1/notes?consistency=stale"),
         stats(v),
+        v.api.get(services::FIXES),
     );
     let (fleet, windows, notes) = (fleet?, windows?, notes?);
     let triage = Triage::new(
@@ -122,10 +124,18 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let pending = fleet.hosts.iter().filter(is_pending).count();
     let silent = fleet.hosts.iter().filter(|h| health::is_silent(h.health));
     let silent = Vec::from_iter(silent.map(|view| &view.host));
+    let groups = fleet.watched.by_service();
+
     let body = html! {
         (headline(v, &fleet, &triage, pending))
         div #alerts { (view::or_problem(&alerts, |all| alert_list(v, all))) }
         @if triage.count() > 0 { (section("Needs a person", &attention(v, &triage))) }
+        (section("Services", &html! {
+            (services::table(groups.iter().take(MAX_SERVICES)))
+            @if groups.len() > MAX_SERVICES { p { a href="/ui/services" { "All " (groups.len()) " services" } } }
+        }))
+        (services::recent(v, &fixes, &fleet.watched))
+
         @if !triage.handled.is_empty() {
             (section("Also open", &html! {
                 ul.rows {
@@ -149,6 +159,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
                 (chores(&triage))
             }
         }
+
         (section("Hosts", &html! { (health::missing(&silent, pending)) (health::grid(&fleet.hosts, &windows)) }))
         div.columns {
             (section("Last 30 days", &month(v, stats.as_ref())))

@@ -10,8 +10,9 @@ use hale_api::Problem;
 use maud::{DOCTYPE, Markup, html};
 
 /// The path and label of each entry of the menu.
-const MENU: [(&str, &str); 10] = [
+const MENU: [(&str, &str); 11] = [
     ("/ui/", "Overview"),
+    ("/ui/services", "Services"),
     ("/ui/incidents", "Incidents"),
     ("/ui/approvals", "Approvals"),
     ("/ui/changes", "Changes"),

@@ -174,6 +174,7 @@ impl Node {
             map_cache: Default::default(),
             known_good: pipeline.known_good.clone(),
             deploys: pipeline.deploys(),
+            services: pipeline.services(),
             library: library.clone(),
             cache,
             feed,

@@ -1,13 +1,13 @@
-//! A cache of every host's status and recent incidents, for the console.
+//! A cache of every host's status, services and recent incidents, for the console.
 //!
 //! One task polls the hosts while the cache is being read, so the load on the fleet does not depend
 //! on the number of readers. An unread cache is emptied, and never serves an old report as current.
 
-use super::NodeState;
 use super::fan_out::gather;
+use super::{NodeState, services};
 use hale_api::{
     Consistency, Fleet, FleetHost, HostHealth, IncidentFilter, IncidentMatches, IncidentQuery,
-    IncidentRow, IncidentSearch, Incidents, Reply, Status,
+    IncidentRow, IncidentSearch, Incidents, Reply, ServiceList, Status,
 };
 use hale_cluster::remote::Request;
 use hale_model::sync::lock;
@@ -38,6 +38,8 @@ struct Report {
     view: FleetHost,
     incidents_digest: Option<Digest>,
     incidents: Arc<[IncidentRow]>,
+    /// `None` if its release reports none.
+    services: Option<ServiceList>,
 }
 
 /// What is known while the hosts are polled.
@@ -106,6 +108,7 @@ impl NodeState {
         let hosts = self.cached_hosts();
         let interval = poll_interval(hosts.len());
         Fleet {
+            watched: self.cached_services(&hosts),
             hosts,
             incidents: self.cached_rows(is_open),
             poll_interval_ms: u64::try_from(interval.as_millis()).unwrap_or(u64::MAX),
@@ -190,6 +193,30 @@ impl NodeState {
         hosts
     }
 
+    /// Returns the services. The last verdicts of a silent host are not shown as current.
+    fn cached_services(&self, hosts: &[FleetHost]) -> ServiceList {
+        let (mut all, mut missing) = (ServiceList::default(), BTreeMap::new());
+        self.fleet_cache.with(|polled| {
+            for view in hosts {
+                let report = polled.reports.get(&view.host);
+                let reason = match (view.health, report.and_then(|r| r.services.as_ref())) {
+                    (HostHealth::Pending, _) => "its host has not responded yet",
+                    (HostHealth::Stopped, _) => "the node on its host was stopped",
+                    (HostHealth::Down | HostHealth::Unresponsive, _) => services::SILENT,
+                    (_, None) => services::OUTDATED,
+                    (_, Some(list)) => {
+                        all.append(list.clone());
+                        continue;
+                    }
+                };
+                missing.insert(view.host.clone(), reason);
+            }
+        });
+
+        all.services.extend(self.unknown_services(&missing));
+        all
+    }
+
     /// Returns the wanted incidents, newest first. This node's view of those about the cluster is
     /// newer than any report of them.
     fn cached_rows(&self, is_wanted: impl Fn(&IncidentRow) -> bool) -> Vec<IncidentRow> {
@@ -242,7 +269,14 @@ impl NodeState {
             Some(incidents) => incidents,
             None => self.recent_incidents(node, &host, &status).await?.into(),
         };
+        let services = match host == self.host {
+            _ if status.services.is_empty() => Ok(ServiceList::default()),
+            true => Ok(self.own_services(None).await),
+            false => self.get(node, "/v1/services").await,
+        };
+
         let report = Report {
+            services: services::reported(&host, services)?,
             incidents_digest: status.incidents_digest,
             view: reported(host.clone(), status),
             incidents,

@@ -56,6 +56,14 @@ impl HostBackend for NodeBackend {
             .await
     }
 
+    async fn services(
+        &self,
+        host: Option<HostName>,
+        service: Option<ServiceName>,
+    ) -> Reply<hale_api::ServiceList> {
+        super::services::list(self, host, service).await
+    }
+
     async fn risks(
         &self,
         host: Option<HostName>,

@@ -220,7 +220,7 @@ impl Levels<'_> {
         names.filter(has_earned).cloned().collect()
     }
 
-    fn software(&self, service: Option<&ServiceName>) -> String {
+    pub(super) fn software(&self, service: Option<&ServiceName>) -> String {
         let of = |name: &ServiceName| {
             self.config
                 .software()
@@ -274,6 +274,7 @@ impl Levels<'_> {
             "definition_restore",
             "config_restore",
         ];
+
         if let Some(freeze) = self.ledger.frozen() {
             Some(format!("remediation was frozen by {}", freeze.by))
         } else if decision.mode() < NodeMode::Safe {

@@ -82,7 +82,7 @@ impl Levels<'_> {
         restarts.all(|entry| self.of(&entry.name, service).0 == Level::Auto)
     }
 
-    fn keeps_running(&self, service: Option<&ServiceName>) -> bool {
+    pub(super) fn keeps_running(&self, service: Option<&ServiceName>) -> bool {
         let settings = service.and_then(|name| self.config.executor.services.get(name));
         settings.and_then(|all| all.get("keep_running")?.as_bool()) == Some(true)
     }

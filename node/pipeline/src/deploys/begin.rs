@@ -161,6 +161,7 @@ impl Context {
                 .as_deref()
                 .filter(|text| !text.is_empty())
                 .map(|text| redact::text(text).into_owned()),
+
             is_irreversible: request.no_undo,
             state: DeployState::Running,
             at,
@@ -196,6 +197,7 @@ impl Context {
                     gap: Some(format!("Hale cannot examine {service}: {error}")),
                     ..Readiness::default()
                 });
+
             let refusal = match (&ready.failure, &ready.gap) {
                 (None, None) => return Ok(ready),
                 (Some(why), _) if began.elapsed() >= FAILURE_PERIOD => Problem::refused(

@@ -138,6 +138,7 @@ impl Context {
                     );
                 }
                 DeployState::Running => sleep(POLL_INTERVAL).await,
+
                 DeployState::Watching => Box::pin(self.judge_deploy(&entry)).await,
                 DeployState::Undoing => {
                     self.deploys.save_or_warn().await;

@@ -20,12 +20,8 @@ impl Context {
                 .filter(|host| *host != own.host)
                 .collect()
         });
-        let all = self
-            .map
-            .local()
-            .services
-            .into_iter()
-            .chain(self.map.services_on(others).await);
+        let all = self.services_with(others).await;
+
         let uses_it = |one: &MappedService| {
             one.dependencies
                 .iter()
@@ -45,12 +41,8 @@ impl Context {
             .map(|one| one.host.clone())
             .filter(|host| *host != self.deps.host)
             .collect();
-        let all = self
-            .map
-            .local()
-            .services
-            .into_iter()
-            .chain(self.map.services_on(others).await);
+        let all = self.services_with(others).await;
+
         let windows = self.read_stale(|ledger| self.deps.windows.active(ledger));
         let is_planned = |one: &ServiceRef| {
             windows
@@ -59,6 +51,15 @@ impl Context {
         };
         let mut failing = all.filter(|one| self.fails(one)).map(|one| one.reference());
         failing.find(|one| dependents.contains(one) && !is_planned(one))
+    }
+
+    /// Returns the services of this host, followed by those of the others.
+    async fn services_with(
+        &self,
+        others: std::collections::BTreeSet<hale_model::HostName>,
+    ) -> impl Iterator<Item = MappedService> {
+        let own = self.map.local().services;
+        own.into_iter().chain(self.map.services_on(others).await)
     }
 
     fn fails(&self, one: &MappedService) -> bool {

@@ -151,6 +151,7 @@ mod tests {
                 latency: Duration::from_secs((sign == 's').into()),
                 restarts: 0,
             };
+
             match judge.take(
                 Duration::from_secs(second),
                 look,

@@ -37,6 +37,9 @@ impl Context {
         let disproved = lock(&self.paging.pager).take_disproved(now());
         for (mut incident, why) in disproved {
             incident.updated_at = now();
+            self.deps
+                .history
+                .change(&incident.id, |known| known.harm.is_disproved = true);
             self.publish(timeline::closed(&incident, &why));
         }
 
@@ -45,8 +48,14 @@ impl Context {
             let this = Arc::clone(self);
             tokio::spawn(async move {
                 let verdict = this.verdict(&examination.service, examination.since);
-                let event = Event::Examined(Box::pin(verdict).await);
-                this.paging.on(&examination.incident, event);
+                let verdict = Box::pin(verdict).await;
+                if matches!(verdict, Verdict::Fails(_)) {
+                    this.deps
+                        .history
+                        .change(&examination.incident, |known| known.harm.still_fails(now()));
+                }
+                this.paging
+                    .on(&examination.incident, Event::Examined(verdict));
             });
         }
     }

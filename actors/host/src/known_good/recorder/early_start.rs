@@ -87,6 +87,7 @@ impl Recorder {
         else {
             return Ok(false);
         };
+
         let patience =
             Duration::from_millis(old.habits.longest_start_ms.unwrap_or_default()).max(MIN_AGE);
         if main.elapsed() >= patience && proc::net::own_addresses()?.contains(&lost.ip()) {

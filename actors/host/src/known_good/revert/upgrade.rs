@@ -3,7 +3,7 @@
 use crate::container::{Container, Image};
 use crate::facts::{Tool, blocking};
 use crate::known_good::Snapshot;
-use crate::{ReadError, Runner, path};
+use crate::{Optional, ReadError, Runner, path};
 use hale_model::Timestamp;
 use std::path::PathBuf;
 
@@ -81,11 +81,19 @@ async fn objection(name: &str, old: &str, new: &str) -> Result<Option<String>, R
     // A point release or a mirror hides the source, but the changelog still has it.
     let file = format!("/usr/share/doc/{name}/changelog.Debian.gz");
     let read = move || {
-        Runner::isolated()
-            .filter_blocking(&["gzip", "--decompress"], &path::read(file).ok()?)
-            .ok()
+        // Minimal images leave it out.
+        let packed = path::read(&file)
+            .map_err(|error| ReadError::io(&file, &error))
+            .optional()?;
+        let unpack = |packed: Vec<u8>| {
+            Runner::isolated().filter_blocking(&["gzip", "--decompress"], &packed)
+        };
+        packed
+            .map(unpack)
+            .transpose()
+            .map_err(|error| ReadError::Unreadable(format!("{file}: {error}")))
     };
-    let changelog = blocking(read).await?.unwrap_or_default();
+    let changelog = blocking(read).await??.unwrap_or_default();
     Ok(has_security_fix(&String::from_utf8_lossy(&changelog), old)
         .then(|| format!("the changelog of {name} {new} has a security fix")))
 }

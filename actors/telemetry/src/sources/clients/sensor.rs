@@ -111,7 +111,9 @@ impl Clients {
             .watches
             .values()
             .any(|proxy| proxy.upstream.as_deref() == Some(name) && proxy.has_access_log());
-        SourceStatus::working(NAME, name).with_detail(&watch.coverage(&config.sensors, is_proxied))
+        let coverage = watch.coverage(&config.sensors, is_proxied);
+        coverage.clone().publish(name);
+        SourceStatus::working(NAME, name).with_detail(&coverage.to_string())
     }
 }
 

@@ -67,6 +67,11 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Viewer, Reach::Any)
             .query(CHANGES)
             .json(h::changes),
+        get("/v1/services", "services")
+            .about("Lists the services with their verdicts; for a named one, also what Hale sees and would do")
+            .needs(Role::Viewer, Reach::Any)
+            .query(&CHANGES[..2])
+            .json(h::services),
         get("/v1/risks", "risks")
             .about("Examines whether each service would survive a restart, a reboot and the next 2 weeks")
             .needs(Role::Viewer, Reach::Any)

@@ -1,0 +1,185 @@
+//! Says what the settings let Hale do for a service, before anything has failed.
+
+use super::levels::Levels;
+use crate::library::LoadedPlaybook;
+use hale_api::{Handling, PlannedRemedy};
+use hale_decision::autonomy::Level;
+use hale_decision::choice::table::GENERAL_RESTART;
+use hale_host::facts::traits::Traits;
+use hale_model::{NodeMode, Route, ServiceName};
+
+/// What holds a playbook back.
+type Obstacle = Option<(Handling, String)>;
+
+fn unless(is_clear: bool, handling: Handling, why: &str) -> Obstacle {
+    (!is_clear).then(|| (handling, why.to_owned()))
+}
+
+impl Levels<'_> {
+    /// Returns the remedies for the common faults. This parses their playbooks.
+    pub(crate) fn common_remedies(
+        &self,
+        service: &ServiceName,
+        traits: &Traits,
+    ) -> Vec<PlannedRemedy> {
+        use Handling::{Asks, Leaves};
+        let own = self
+            .playbooks_of(service)
+            .find(|loaded| loaded.entry().is_product_restart);
+        let restart = own.map_or(GENERAL_RESTART, |loaded| loaded.playbook.name.as_str());
+        let restart = if traits.is_container {
+            "docker_container_restart"
+        } else {
+            restart
+        };
+        let may_reverse = self.keeps_running(Some(service))
+            || restart
+                .parse()
+                .is_ok_and(|name| self.permit(&name, Some(service)).may_reverse);
+
+        // What the service itself rules out.
+        let control = unless(
+            traits.can_restart,
+            Leaves,
+            "it has no manager and no `restart_command`",
+        );
+        let or = |other: Obstacle| control.clone().or(other);
+        let seen = or(unless(
+            traits.has_snapshot,
+            Leaves,
+            "Hale has no snapshot of it working yet",
+        ));
+        let kept = |is_kept, why| seen.clone().or(unless(is_kept, Leaves, why));
+        let ban = traits.restart_ban.as_ref().filter(|_| !may_reverse);
+        let ban = ban.map(|file| (Asks, format!("{file} says `Restart=no`")));
+
+        let mut all = vec![("Restart it after a crash.", restart, or(ban))];
+        if traits.is_store {
+            all.push((
+                "Restart it if it hangs and writes nothing.",
+                "stuck_store_restart",
+                or(None),
+            ));
+        } else if traits.is_worker {
+            all.push((
+                "Restart it if its work stalls.",
+                "stalled_worker_restart",
+                seen.clone(),
+            ));
+        } else {
+            all.push(("Restart it if it hangs.", restart, or(None)));
+            all.push((
+                "Restart it if it fails all its clients for no known cause.",
+                "failing_service_restart",
+                seen.clone(),
+            ));
+        }
+
+        all.extend([
+            (
+                "Undo a release that breaks it.",
+                "release_restore",
+                kept(
+                    traits.has_release,
+                    "its snapshot has no code; set `release_link`",
+                ),
+            ),
+            (
+                "Undo an edit of its configuration that breaks it.",
+                "config_restore",
+                kept(
+                    traits.has_files,
+                    "its snapshot has no configuration; set `config_paths`",
+                ),
+            ),
+            // The disk is repaired whatever the service allows.
+            (
+                "Delete old rotated logs if its disk is full.",
+                "old_rotated_logs_delete",
+                None,
+            ),
+        ]);
+        if traits.is_managed {
+            all.push((
+                "Start it after someone has stopped it.",
+                restart,
+                or(unless(may_reverse, Asks, "a stop may be deliberate")),
+            ));
+        }
+
+        let planned = all.into_iter().filter_map(|(summary, name, obstacle)| {
+            let planned =
+                self.planned(self.library.get(&name.parse().ok()?)?, service, obstacle)?;
+            Some(PlannedRemedy {
+                summary: summary.into(),
+                ..planned
+            })
+        });
+        planned.collect()
+    }
+
+    /// Returns the other remedies that are meant for a service. This parses their playbooks.
+    pub(crate) fn further_remedies(&self, service: &ServiceName) -> Vec<PlannedRemedy> {
+        let repairs = self.playbooks_of(service).filter(|loaded| {
+            !loaded.entry().is_product_restart && loaded.entry().max_route != Route::Escalate
+        });
+        repairs
+            .filter_map(|loaded| self.planned(loaded, service, None))
+            .collect()
+    }
+
+    fn playbooks_of(&self, service: &ServiceName) -> impl Iterator<Item = &LoadedPlaybook> {
+        let software = self.software(Some(service));
+        self.library.all().filter(move |loaded| {
+            let entry = loaded.entry();
+            let is_for_it =
+                entry.is_for(&software) || entry.is_custom && entry.is_for(service.as_str());
+            loaded.is_ranked() && is_for_it && (entry.is_custom || !entry.services.is_empty())
+        })
+    }
+
+    /// Combines the service's obstacle with that of the settings. The stricter one counts.
+    fn planned(
+        &self,
+        loaded: &LoadedPlaybook,
+        service: &ServiceName,
+        own: Obstacle,
+    ) -> Option<PlannedRemedy> {
+        let playbook = loaded.playbook.get()?;
+        let (level, policy) = self.of(&playbook.name, Some(service));
+        let restriction = policy.restriction.unwrap_or_default();
+
+        let of_settings = match (self.unattended(&playbook, Some(service)), level) {
+            _ if self.config.decision.mode() == NodeMode::Observe => {
+                Some((Handling::Leaves, "the node is in `observe` mode".into()))
+            }
+            _ if policy.frozen.is_some() => {
+                Some((Handling::Leaves, "remediation is frozen".into()))
+            }
+            (Some(steps), _) => {
+                let why = format!("it asks before the steps {}", steps.join(", "));
+                unless(steps.is_empty(), Handling::Alone, &why)
+            }
+            (None, Level::Shadow) => Some((Handling::Leaves, restriction)),
+            (None, Level::Ask) => Some((Handling::Asks, restriction)),
+            (None, Level::Auto) => {
+                Some((Handling::Asks, "this playbook needs approval here".into()))
+            }
+        };
+
+        let (handling, reason) = own
+            .into_iter()
+            .chain(of_settings)
+            .max_by_key(|(handling, _)| *handling)
+            .unzip();
+        Some(PlannedRemedy {
+            summary: playbook
+                .summary
+                .clone()
+                .unwrap_or_else(|| format!("Run {}.", playbook.name)),
+            playbook: playbook.name.clone(),
+            handling: handling.unwrap_or(Handling::Alone),
+            reason,
+        })
+    }
+}
