@@ -127,6 +127,10 @@ impl Context {
             (Serves, "it has served clients in the last minute")
         } else if checks.passed_at.is_some() {
             (Works, "its checks pass")
+        } else if matches!(managed, Some(Managed::Container(_)))
+            && !self.deps.cache.is_container_up(service)
+        {
+            (Stopped, "its container did not run at the last reading")
         } else if managed.is_some() {
             (Works, "its manager reports no fault")
         } else {

@@ -23,8 +23,10 @@ pub struct Traits {
     pub restart_ban: Option<String>,
     /// Whether Hale has seen it work.
     pub has_snapshot: bool,
-    /// Whether the snapshot has code, an image or a package to go back to.
+    /// Whether the snapshot has code to go back to.
     pub has_release: bool,
+    /// Whether it names a package or an image.
+    pub is_packaged: bool,
     /// Whether it has a configuration file.
     pub has_files: bool,
 }
@@ -65,9 +67,8 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
             || known
                 .files
                 .values()
-                .any(|file| file.part == Part::Release && file.content.is_some())
-            || known.image.is_some()
-            || known.package.is_some();
+                .any(|file| file.part == Part::Release && file.content.is_some());
+        traits.is_packaged = known.image.is_some() || known.package.is_some();
     }
     Ok(traits)
 }

@@ -75,15 +75,27 @@ impl Levels<'_> {
             ));
         }
 
-        all.extend([
-            (
-                "Undo a release that breaks it.",
+        if traits.is_packaged {
+            let allowed = unless(
+                self.has_extended_repairs(),
+                Asks,
+                "`extended_repairs` is off",
+            );
+            all.push((
+                "Undo an upgrade that breaks it, unless Hale finds a security fix or changed data.",
                 "release_restore",
-                kept(
-                    traits.has_release,
-                    "its snapshot has no code; set `release_link`",
-                ),
-            ),
+                or(allowed),
+            ));
+        }
+        if traits.has_release || !traits.is_packaged {
+            let code = kept(
+                traits.has_release,
+                "its snapshot has no code; set `release_link`",
+            );
+            all.push(("Undo a release that breaks it.", "release_restore", code));
+        }
+
+        all.extend([
             (
                 "Undo an edit of its configuration that breaks it.",
                 "config_restore",
