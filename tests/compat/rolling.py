@@ -2,6 +2,7 @@
 """Usage: rolling.py OLD NEW
 
 Upgrades a three-node cluster from one binary to the other, one node at a time, under writes.
+Then does the same for a cluster that is larger than its Raft group.
 """
 
 import itertools
@@ -11,6 +12,7 @@ import threading
 from pathlib import Path
 
 import cluster
+import outside
 import sandbox
 import stored
 from checks import Failure, Fatal, Report, eventually, require, require_none
@@ -150,6 +152,7 @@ def main() -> int:
     report = Report()
     for name, leader_first in [("leader_first", True), ("leader_last", False)]:
         report.check(f"upgrades_{name}", check_upgrade, old, new, scratch / name, leader_first)
+    report.check("upgrades_outside_the_group", outside.check_upgrade, old, new, scratch / "outside")
     return report.finish()
 
 

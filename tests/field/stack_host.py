@@ -143,8 +143,8 @@ class Site:
             self.shell("[ ! -e /case/after-reboot ] || /case/after-reboot", must=True)
 
         complete = time.time()
-        # A crash can be repaired between two regular requests.
-        if self.case.kind == "crash":
+        # A process that has ended can be started again between two regular requests.
+        if self.case.kind in ("crash", "clean exit"):
             passed, output = self.shell("/case/check", 15)
             self.checks.append((complete, passed, "" if passed else output[-200:]))
         if not wait(lambda: any(at > began and not passed for at, passed, _ in self.checks), 40):
