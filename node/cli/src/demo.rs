@@ -180,9 +180,6 @@ async fn run_fault(
     outcome: &mut Outcome,
 ) -> Result<(), DemoError> {
     screen.fault(fault.description());
-    if with_loss {
-        loss::move_leadership_away(world, screen).await?;
-    }
     let broken = Instant::now();
     let began_at = hale_support::now();
     fault.inject(world).await?;

@@ -95,6 +95,9 @@ impl Follower<'_> {
             if self.lose_leader_at == Some(stage) {
                 self.lose_leader_at = None;
                 deadline += FAILOVER_DELAY;
+
+                // A busy machine can cause an election at any time, so this cannot be done earlier.
+                loss::move_leadership_away(self.world, self.screen).await?;
                 timeline.loss = Loss::kill_leader(self.world).await?;
                 match &timeline.loss {
                     Some(loss) => loss::report_kill(self.world, loss, self.screen, self.broken),
