@@ -208,6 +208,7 @@ impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         let next = match &error {
             LedgerError::NoLeader(_) => "run `hale voters` to see which voters are unreachable",
+            LedgerError::Interrupted => "check whether it was applied, and repeat it if not",
             LedgerError::Storage(_) => {
                 "free space on the data directory's disk, then run `hale status`"
             }

@@ -217,7 +217,7 @@ async fn write(
     // Try a known remote leader first.
     let mut has_remote_leader = ctx.leader().is_some_and(|l| l.node != ctx.me.node);
     loop {
-        let mut local: Result<(), LedgerError> = Err(ctx.no_leader());
+        let mut local = None;
         let mut may_be_written = false;
         if !ctx.role.stepping_down.load(Ordering::Relaxed) && !has_remote_leader {
             match ctx.running() {
@@ -227,27 +227,27 @@ async fn write(
                     match write_locally(ctx, &running.raft, &batch, deadline).await {
                         Ok(Some(answers)) => return Ok(answers),
                         Ok(None) => {}
-                        Err(e) => local = Err(e),
+                        Err(e) => local = Some(e),
                     }
                     may_be_written |= ctx.leads();
                 }
-                Err(e) => local = Err(e),
+                Err(e) => local = Some(e),
             }
         }
         if may_be_written && retry == Retry::UntilSent {
-            return Err(local.err().unwrap_or_else(|| ctx.no_leader()));
+            return Err(local.unwrap_or(LedgerError::Interrupted));
         }
         if ctx.is_stopping() {
             return Err(LedgerError::Stopping);
         }
         match forward(ctx, &batch, deadline).await {
             Forwarded::Answered(answers) => return Ok(answers),
-            Forwarded::Lost if retry == Retry::UntilSent => return Err(ctx.no_leader()),
+            Forwarded::Lost if retry == Retry::UntilSent => return Err(LedgerError::Interrupted),
             Forwarded::Lost | Forwarded::NotAccepted => {}
         }
         has_remote_leader = false;
         // A sole voter reports a disk error immediately, because no other node can write.
-        if let Err(e @ LedgerError::Storage(_)) = local
+        if let Some(e @ LedgerError::Storage(_)) = local
             && ctx.group().voters.len() <= 1
         {
             return Err(e);

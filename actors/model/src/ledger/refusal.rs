@@ -173,6 +173,9 @@ pub enum LedgerError {
     /// No leader responded within the write timeout, in milliseconds.
     #[error("no leader responded within {0} ms; see `hale status`")]
     NoLeader(u64),
+    /// The leader changed or did not respond, and a repetition of the command could do harm.
+    #[error("contact with the leader was lost during this change, which may have been applied")]
+    Interrupted,
     /// A disk write failed.
     #[error("failed to write the ledger to disk: {0}")]
     Storage(String),

@@ -147,10 +147,7 @@ async fn only_idempotent_commands_are_retried_after_a_lost_response() {
     leader_node.propose(budget(leader as u8, 2)).await.unwrap();
     muted().clear();
     let result = pending.await.unwrap();
-    assert!(
-        matches!(result, Err(LedgerError::NoLeader(_))),
-        "{result:?}"
-    );
+    assert_eq!(result, Err(LedgerError::Interrupted));
     cluster.converge().await;
     assert!(has_limit(&leader_node, 2) && has_limit(&follower, 2));
     // An idempotent command is still retried.

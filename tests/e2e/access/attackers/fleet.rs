@@ -4,6 +4,7 @@
 use hale_harness::{
     Chain, Client, Guarded, Scratch, WAIT_TIMEOUT, free_port, hale_command, run, wait_until,
 };
+use hale_model::ledger::LedgerError;
 use hale_model::{HostName, NodeId};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -178,8 +179,20 @@ impl Fleet {
             false => ("DELETE", json!({ "by": "a tester" }).to_string()),
         };
         let began = Instant::now();
-        let response = client.send(method, "/v1/freeze", &json, body.as_bytes());
-        let response = response.unwrap_or_else(|e| panic!("{}: {e}", client.addr));
+        let send = || {
+            let response = client.send(method, "/v1/freeze", &json, body.as_bytes());
+            response.unwrap_or_else(|e| panic!("{}: {e}", client.addr))
+        };
+
+        // A busy machine causes elections. Hale does not repeat a thaw that one has interrupted,
+        // because that could end a later freeze.
+        let mut response = send();
+        if response
+            .text()
+            .contains(&LedgerError::Interrupted.to_string())
+        {
+            response = send();
+        }
         assert_eq!(response.status, 200, "{}", response.text());
         began.elapsed()
     }
