@@ -4,9 +4,9 @@ mod namespaces;
 
 use crate::facts::{self, Facts, blocking};
 use crate::proc::net::{self, TcpSocket, TcpState};
-use crate::proc::{self, sockets, unix_diag};
+use crate::proc::{self, unix_diag};
 use crate::{ReadError, container, proxy_config, systemd};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -50,22 +50,21 @@ pub struct Connections {
 /// # Errors
 /// If the kernel's tables cannot be read. A process that is not visible adds nothing.
 pub async fn read(services: &[Facts], watches: bool) -> Result<Vec<Connections>, ReadError> {
+    let units = Vec::from_iter(services.iter().filter_map(unit_of).map(str::to_owned));
+    let members = blocking(move || proc::by_unit(&units)).await??;
     let mut all = vec![];
     for facts in services {
-        all.push(describe(facts).await?);
+        all.push(describe(facts, &members).await?);
     }
+
     if all.iter().all(|service| service.pids.is_empty()) {
         return Ok(all);
     }
-    let mut all = blocking(move || sample(&mut all, watches).map(|()| all)).await??;
-    let paths = socket_paths(&all);
-    if all.len() > 1 && !paths.is_empty() {
-        match Box::pin(sockets::all(facts::tool::runner())).await {
-            Ok(ends) => add_unix_peers(&mut all, &paths, &ends),
-            Err(error) => tracing::debug!(%error, "cannot list the Unix connections"),
-        }
-    }
-    Ok(all)
+    blocking(move || sample(&mut all, watches).map(|()| all)).await?
+}
+
+fn unit_of(facts: &Facts) -> Option<&str> {
+    facts.target().text("unit").filter(|_| systemd::is_booted())
 }
 
 /// Returns the Unix sockets on which the services listen.
@@ -74,11 +73,13 @@ fn socket_paths(all: &[Connections]) -> BTreeSet<String> {
     addresses.filter(|a| a.starts_with('/')).cloned().collect()
 }
 
-async fn describe(facts: &Facts) -> Result<Connections, ReadError> {
-    let target = facts.target();
-    let unit = target.text("unit").filter(|_| systemd::is_booted());
-    let mut pids = match unit.map(str::to_owned) {
-        Some(unit) => blocking(move || proc::in_unit(&unit)).await??,
+async fn describe(
+    facts: &Facts,
+    members: &BTreeMap<String, Vec<i32>>,
+) -> Result<Connections, ReadError> {
+    let (target, unit) = (facts.target(), unit_of(facts));
+    let mut pids = match unit {
+        Some(unit) => members.get(unit).cloned().unwrap_or_default(),
         None => facts
             .service()
             .await
@@ -126,8 +127,8 @@ fn runs_engine(unit: &str, pids: &[i32]) -> bool {
 
 fn sample(all: &mut [Connections], watches: bool) -> Result<(), ReadError> {
     let (table, paths) = (net::tcp()?, net::listening_unix_paths()?);
-    for service in all.iter_mut() {
-        let inodes = service.inodes();
+    let open = Vec::from_iter(all.iter().map(Connections::inodes));
+    for (service, inodes) in all.iter_mut().zip(&open) {
         let bound = inodes
             .iter()
             .filter_map(|inode| paths.get(inode))
@@ -135,9 +136,20 @@ fn sample(all: &mut [Connections], watches: bool) -> Result<(), ReadError> {
         service
             .listens
             .extend(bound.map(|path| path.display().to_string()));
-        service.add(&table, &inodes);
+        service.add(&table, inodes);
     }
+
+    // Only the sockets of watched services count, which leaves out the journal and D-Bus.
     let paths = socket_paths(all);
+    if all.len() > 1 && !paths.is_empty() {
+        let tcp = BTreeSet::from_iter(table.iter().map(|socket| socket.inode));
+        for (service, inodes) in all.iter_mut().zip(&open) {
+            let others = inodes.difference(&tcp).take(MAX_DESCRIPTORS);
+            let servers = others.filter_map(|inode| unix_diag::server_of(*inode));
+            service.peers.extend(servers.filter(|s| paths.contains(s)));
+        }
+    }
+
     let mut applications = Vec::from_iter(
         all.iter_mut()
             .filter(|s| s.is_application && !s.pids.is_empty()),
@@ -229,22 +241,6 @@ impl UnixWatch {
     }
 }
 
-/// Only the sockets of watched services count, which leaves out the journal and D-Bus.
-fn add_unix_peers(all: &mut [Connections], paths: &BTreeSet<String>, ends: &[sockets::Connection]) {
-    for service in all {
-        let pids = BTreeSet::from_iter(service.pids.iter().copied());
-        let own = BTreeSet::from_iter(
-            ends.iter()
-                .filter(|end| end.is_of(&pids))
-                .map(|end| &end.local),
-        );
-        let servers = ends
-            .iter()
-            .filter(|end| paths.contains(&end.path) && own.contains(&end.peer));
-        service.peers.extend(servers.map(|end| end.path.clone()));
-    }
-}
-
 impl Connections {
     fn inodes(&self) -> BTreeSet<u64> {
         let open = self
@@ -288,6 +284,8 @@ impl Connections {
 mod tests {
     use super::*;
     use std::net::{TcpListener, TcpStream};
+    use std::os::fd::OwnedFd;
+    use std::process::{Command, Stdio};
 
     #[test]
     fn a_short_connection_to_the_unix_socket_of_a_service_is_seen() {
@@ -313,6 +311,41 @@ mod tests {
         let _accepted = listeners.each_ref().map(|one| one.accept().unwrap());
         watch.step(&mut [&mut application]).unwrap();
         assert_eq!(application.peers, watched);
+    }
+
+    #[test]
+    fn a_lasting_connection_to_the_unix_socket_of_a_service_is_seen() {
+        use std::os::unix::net::{UnixListener, UnixStream};
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db.sock");
+        let listener = UnixListener::bind(&path).unwrap();
+        let client = UnixStream::connect(&path).unwrap();
+        let (accepted, _) = listener.accept().unwrap();
+
+        // Each process holds its sockets as its standard streams.
+        let holder = |input: OwnedFd, output: Stdio| {
+            let mut sleep = Command::new("sleep");
+            sleep.arg("60").stdin(input).stdout(output);
+            sleep.spawn().unwrap()
+        };
+        let mut processes = [
+            holder(listener.into(), OwnedFd::from(accepted).into()),
+            holder(client.into(), Stdio::null()),
+        ];
+        let mut all = processes.each_ref().map(|process| Connections {
+            pids: vec![process.id() as i32],
+            ..Connections::default()
+        });
+        let sampled = sample(&mut all, false);
+        for process in &mut processes {
+            process.kill().unwrap();
+            process.wait().unwrap();
+        }
+
+        sampled.unwrap();
+        let ([server, application], path) = (all, path.display().to_string());
+        assert!(server.listens.contains(&path) && !server.peers.contains(&path));
+        assert!(application.peers.contains(&path));
     }
 
     #[test]

@@ -39,6 +39,7 @@ pub use procfs::process::{Io, Status};
 use crate::{Optional, ReadError};
 
 use rustix::time::{ClockId, clock_gettime};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The kernel's clock for processes: USER_HZ is 100 on every architecture Linux runs on.
@@ -67,7 +68,7 @@ pub fn list_programs() -> Result<Vec<i32>, ReadError> {
         let threads = children
             .split_whitespace()
             .filter_map(|pid| pid.parse().ok());
-        let threads: std::collections::BTreeSet<i32> = threads.chain([2]).collect();
+        let threads: BTreeSet<i32> = threads.chain([2]).collect();
         pids.retain(|pid| !threads.contains(pid));
     }
     Ok(pids)
@@ -107,6 +108,23 @@ pub fn select(mut test: impl FnMut(i32) -> Result<bool, ReadError>) -> Result<Ve
 /// Returns the processes of a unit.
 pub fn in_unit(unit: &str) -> Result<Vec<i32>, ReadError> {
     select(|pid| of(pid).is_in_unit(unit))
+}
+
+/// Like [`in_unit`] for several units, but reads each process once.
+pub(crate) fn by_unit(units: &[String]) -> Result<BTreeMap<String, Vec<i32>>, ReadError> {
+    let units = Vec::from_iter(BTreeSet::from_iter(units.iter().map(String::as_str)));
+    let mut members = BTreeMap::<String, Vec<i32>>::new();
+    if units.is_empty() {
+        return Ok(members);
+    }
+
+    for pid in list_programs()? {
+        let found = of(pid).units_among(&units).optional()?;
+        for unit in found.unwrap_or_default() {
+            members.entry(unit.to_owned()).or_default().push(pid);
+        }
+    }
+    Ok(members)
 }
 
 /// Returns the seconds since boot, by the clock of [`Process::start_time`].

@@ -15,8 +15,17 @@ static ROOT: LazyLock<String> =
 impl ProcessDir {
     /// Returns whether it is in a unit. As in systemd, a name without a type is a service.
     pub fn is_in_unit(self, unit: &str) -> Result<bool, ReadError> {
-        let is_it = |name: &str| name == unit || name.strip_suffix(".service") == Some(unit);
-        Ok(units(&self.cgroup_table()?, &ROOT).any(is_it))
+        Ok(!self.units_among(&[unit])?.is_empty())
+    }
+
+    /// Returns those of the units that it is in.
+    pub(crate) fn units_among<'a>(self, wanted: &[&'a str]) -> Result<Vec<&'a str>, ReadError> {
+        let groups = self.cgroup_table()?;
+        let contains = |unit: &&str| {
+            let is_it = |name: &str| name == *unit || name.strip_suffix(".service") == Some(unit);
+            units(&groups, &ROOT).any(is_it)
+        };
+        Ok(wanted.iter().copied().filter(contains).collect())
     }
 
     /// Returns the path of its group in systemd's hierarchy.
