@@ -69,8 +69,9 @@ def reported_day(lab):
         time.sleep(20)
         lab.db.run("systemctl start postgresql@15-main")
         recover()
-    incident = page.body["payload"]["custom_details"]["incident"]
-    lab.expect("by hand" in first.run(f"hale why {incident}"), "the timeline lacks the restart")
+        # A restart counts as the fix once the service has worked for 30 s.
+        why = f"hale why {page.body['payload']['custom_details']['incident']}"
+        wait_for("the restart in the timeline", lambda why=why: "by hand" in first.run(why))
     compare(lab, first, clock.seconds)
 
 
