@@ -208,7 +208,9 @@ impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         let next = match &error {
             LedgerError::NoLeader(_) => "run `hale voters` to see which voters are unreachable",
-            LedgerError::Interrupted => "check whether it was applied, and repeat it if not",
+            LedgerError::Interrupted => {
+                "once `hale voters` shows a quorum, repeat the change unless it was applied"
+            }
             LedgerError::Storage(_) => {
                 "free space on the data directory's disk, then run `hale status`"
             }
@@ -236,10 +238,12 @@ mod tests {
 
     #[test]
     fn a_missing_leader_is_temporary_and_suggests_hale_voters() {
-        let problem = Problem::from(LedgerError::NoLeader(5000));
-        assert_eq!(problem.code, Code::Unavailable);
-        assert_eq!(problem.code.status(), StatusCode::SERVICE_UNAVAILABLE);
-        assert!(problem.next.contains("hale voters"), "{}", problem.next);
+        for error in [LedgerError::NoLeader(5000), LedgerError::Interrupted] {
+            let problem = Problem::from(error);
+            assert_eq!(problem.code, Code::Unavailable);
+            assert_eq!(problem.code.status(), StatusCode::SERVICE_UNAVAILABLE);
+            assert!(problem.next.contains("hale voters"), "{}", problem.next);
+        }
     }
 
     #[test]
