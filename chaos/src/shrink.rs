@@ -17,7 +17,13 @@ pub fn shrink(seed: u64, scenario: &Scenario) -> Scenario {
     loop {
         let all = 0..faults;
         let remaining: Vec<usize> = all.filter(|n| !shortest.without.contains(n)).collect();
-        let shorter = remaining.chunks(size).find_map(|part| {
+
+        // A fault shifts the timing of the later ones, so 2 faults can be needless although
+        // neither can be omitted alone.
+        let groups = remaining.chunks(size).map(<[usize]>::to_vec);
+        let mut parts = groups.chain(pairs(&remaining).filter(|_| size == 1));
+
+        let shorter = parts.find_map(|part| {
             if tries >= MAX_TRIES {
                 return None;
             }
@@ -32,4 +38,10 @@ pub fn shrink(seed: u64, scenario: &Scenario) -> Scenario {
             None => size = size.div_ceil(2),
         }
     }
+}
+
+/// Returns each pair of the faults.
+fn pairs(faults: &[usize]) -> impl Iterator<Item = Vec<usize>> {
+    let firsts = faults.iter().enumerate();
+    firsts.flat_map(|(n, a)| faults[..n].iter().map(|b| vec![*a, *b]))
 }
