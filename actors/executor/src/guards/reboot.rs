@@ -2,6 +2,7 @@
 
 use super::subject::Subject;
 use super::{Guards, NOT_EXTENDED, Permit, Reading, Steps, Verdict, target_of, withdrawal_gate};
+use hale_host::container::Engine;
 use hale_playbooks::effects::Target;
 
 impl Guards<'_> {
@@ -45,4 +46,14 @@ impl Guards<'_> {
             subject.unit.is_some() && self.unit(subject).await?.get("UnitFileState") == "enabled";
         Ok((!is_enabled && subject.pids().await?.is_empty()).then_some(why))
     }
+}
+
+/// Describes a stop of a missing container that preceded the reboot.
+///
+/// Docker's record of it can be read only once Docker runs, which may be midway through a run.
+/// Podman records the stop at a shutdown like any other.
+pub(super) async fn earlier_stop(subject: &Subject) -> Reading<String> {
+    let container = subject.container().await?;
+    let stopped = container.filter(|own| own.was_stopped && own.engine == Engine::Docker);
+    Ok(stopped.map(|own| format!("the container {} was stopped on request", own.name)))
 }

@@ -213,8 +213,11 @@ impl Guards<'_> {
         // The guard for reboots judges a service that no one has taken down in this boot.
         let own = self.own().config;
         let is_its_manager = own.text(hale_host::boot::MISSING_MANAGER) == Some(&subject.name);
-        if is_its_manager || Box::pin(self.missing_since_boot(&subject)).await?.is_some() {
+        if is_its_manager {
             return Ok(None);
+        }
+        if Box::pin(self.missing_since_boot(&subject)).await?.is_some() {
+            return Box::pin(super::reboot::earlier_stop(&subject)).await;
         }
         let past = Past {
             is_touched: !is_first,
