@@ -42,8 +42,8 @@ pub struct Snapshot {
     pub skipped: Vec<Skipped>,
     /// The addresses on which it listens.
     pub listens: BTreeSet<String>,
-    /// Whether one of its ports is low or named in its settings, so that the kernel has not chosen it.
-    pub has_fixed_port: bool,
+    /// Whether it has only high ports, of which its settings name one, so that the kernel has not chosen it.
+    pub has_fixed_high_port: bool,
     /// The name of the process that listens.
     pub server: Option<String>,
     /// The addresses, also with high ports, that it has had at every reading of its process.

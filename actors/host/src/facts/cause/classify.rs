@@ -132,7 +132,10 @@ fn of_clean_exit(unit: &Unit, evidence: &Evidence) -> Cause {
     }
     let is_daemon = is_checked
         || evidence.is_declared_daemon
-        || evidence.snapshot.iter().any(|known| known.has_fixed_port)
+        || evidence
+            .snapshot
+            .iter()
+            .any(|known| known.has_fixed_high_port)
         || has_trigger(".socket")
         || matches!(unit.shown.get("Restart"), "always" | "on-success")
         || !matches!(unit.r#type.as_str(), "simple" | "exec" | "idle");

@@ -18,8 +18,11 @@ const BOOT_PERIOD: Duration = Duration::from_mins(15);
 /// A server may open its ports one after the other, or try again.
 const MIN_AGE: Duration = Duration::from_secs(20);
 
-/// Returns whether a port is low or is named in the settings.
-pub(super) fn has_fixed_port(running: &Running, capture: &Capture) -> bool {
+/// Returns whether all ports are high, and the settings name one of them.
+///
+/// Discovery gives a service with a low port a check. If the configuration leaves such a port out,
+/// the unit may be a job that only serves its metrics.
+pub(super) fn has_fixed_high_port(running: &Running, capture: &Capture) -> bool {
     let scan = &capture.scan;
     let is_named = |port: String| {
         let mut texts = scan.state.files.keys().filter_map(|file| scan.text(file));
@@ -28,8 +31,8 @@ pub(super) fn has_fixed_port(running: &Running, capture: &Capture) -> bool {
                 .any(|word| word == port)
         })
     };
-    !running.listens.is_empty()
-        || running
+    running.listens.is_empty()
+        && running
             .addresses
             .iter()
             .any(|address| is_named(address.port().to_string()))

@@ -219,7 +219,7 @@ impl Recorder {
             mut capture,
             loads,
         } = reading;
-        let has_fixed_port = super::early_start::has_fixed_port(&running, &capture);
+        let has_fixed_high_port = super::early_start::has_fixed_high_port(&running, &capture);
         let [mut good, mut pending] = capture.settle(&old, &running, &loads);
         if let Some(at) = loads.start.max(loads.reload) {
             let moved = compare::listeners(&self.service, &old, &running);
@@ -236,7 +236,7 @@ impl Recorder {
             }
         }
         let mut next = capture.scan.state;
-        next.has_fixed_port = has_fixed_port;
+        next.has_fixed_high_port = has_fixed_high_port;
         next.server = running.server.as_ref().map(|server| server.name.clone());
         next.lasting_addresses = running.addresses.clone();
         if loads.start.is_none() && old.server.is_some() {
