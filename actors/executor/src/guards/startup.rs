@@ -189,6 +189,14 @@ impl Guards<'_> {
         if !self.is_unattended() || status.unit.is_down() {
             return Ok(None);
         }
+
+        // A timer's job is activating for as long as it runs, and has no start timeout by default.
+        // A playbook for jobs compares the run with the earlier ones, which a general restart does not.
+        let is_scheduled = status.unit.get("TriggeredBy").contains(".timer");
+        if status.unit.is_job() && is_scheduled && self.playbook.remedy == Remedy::Other {
+            return Ok(None);
+        }
+
         let facts = self.facts_about(subject);
         let habits = facts.known_good()?.map(|known| known.habits);
         let allowance = quiet::allowance(&status.unit, habits.unwrap_or_default());
