@@ -33,7 +33,7 @@ const MIN_EPHEMERAL_PORT: u16 = 32_768;
 const RUNTIMES: [&str; 5] = ["java", "php fpm", "celery", "sidekiq", "resque"];
 /// Infrastructure that is not in the product table.
 const OTHER_INFRASTRUCTURE: &str = "beanstalkd cron crond crio dbus dragonfly emqx hale k3s \
-    mosquitto pm2 podman supervisor supervisord systemd";
+    mosquitto pm2 podman rsyslogd supervisor supervisord systemd";
 /// Units that are part of the operating system, or that run other services or users' sessions.
 const SYSTEM_UNITS: &str = "NetworkManager acpid atd auditd autofs avahi-daemon chrony chronyd \
     containerd cron crond crio cups cups-browsed dbus dbus-broker dhclient dhcpcd docker dropbear \
@@ -122,6 +122,7 @@ mod tests {
             ("kafka.service", "java"),
             ("docker.service", "docker-proxy"),
             ("supervisor.service", "python3"),
+            ("logs.service", "rsyslogd"),
             ("user@1000.service", "node"),
         ] {
             assert!(!is_application(unit, program), "{unit}");
