@@ -25,6 +25,14 @@ diagnose:
     condition: >-
       has(facts.data_owner) && facts.cause.kind != 'none'
     reason: The service works, or its files have their owner.
+  # A deploy that runs as root can leave files of root behind, although its code is what fails.
+  - name: no_edit_explains_the_fault
+    type: condition
+    timeout: 7s
+    condition: >-
+      facts.cause.kind == 'permission_denied' || !has(facts.changes) ||
+      !facts.changes.items.exists(c, has(c.evidence) && c.part in ['release', 'definition', 'configuration'])
+    reason: A deploy or an edit is tied to the fault, and no access was denied.
 
 pre_execution_checks:
   - name: author_is_done
