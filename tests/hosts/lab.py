@@ -53,6 +53,7 @@ class Lab(contextlib.ExitStack):
     def __init__(self, parts):
         super().__init__()
         self.parts, self.hosts, self.problems = parts, [], []
+        self.is_excusable = True
 
     def start(self, web_hosts=2, config="", set_up="/case/set-up-web"):
         """Starts `db` and `web`, and warms up their nodes. Each node also gets `config`."""
@@ -184,6 +185,11 @@ class Lab(contextlib.ExitStack):
         if not holds:
             say("PROBLEM", problem)
             self.problems.append(problem)
+
+    def insist(self, holds, problem):
+        """Like `expect`, for harm or an error of the runner, which no list excuses."""
+        self.expect(holds, problem)
+        self.is_excusable = self.is_excusable and bool(holds)
 
     def expect_page(self, since, *words):
         """Returns the first page whose summary has all the words. It must meet the deadline."""

@@ -10,11 +10,18 @@ use std::fs;
 /// The only way to add an entry: its list, its name, and why the case cannot be fixed yet.
 ///
 /// This keeps a newly failing case in its suite, where it would otherwise be softened or deleted.
-const ADMITTED: &[Admission<'static>] = &[(
-    "tests/gallery/expected-failures.toml",
-    "docker/stop_in_progress",
-    "Ignoring the probes of a stopped container would hide a mistaken stop.",
-)];
+const ADMITTED: &[Admission<'static>] = &[
+    (
+        "tests/gallery/expected-failures.toml",
+        "docker/stop_in_progress",
+        "Ignoring the probes of a stopped container would hide a mistaken stop.",
+    ),
+    (
+        "tests/hosts/expected-failures.toml",
+        "deploy_hung_workers",
+        "Ignoring the work of replaced processes would interrupt a migration that runs in batches.",
+    ),
+];
 
 type Admission<'a> = (&'a str, &'a str, &'a str);
 

@@ -61,7 +61,7 @@ def edit(host, before, line):
 def expect_version(lab, host, commit):
     lab.expect(host.run(HEAD) == commit, f"{host.name} has another commit")
     changed = host.run("git -C /srv/shop/app status --porcelain")
-    lab.expect(not changed.strip(), f"{host.name} has a mixed version: {changed}")
+    lab.insist(not changed.strip(), f"{host.name} has a mixed version: {changed}")
     lab.expect(status(host) == 200, f"{host.name} does not serve")
 
 
@@ -239,7 +239,14 @@ def deploy_neighbours(lab):
     expect_version(lab, host, first)
     answers = host.run("curl --silent 127.0.0.1:8081 127.0.0.1:8082").strip()
     lab.expect(answers == "1326", f"the neighbours answer {answers}")
+    expect_no_page(lab)
 
+
+def deploy_hung_workers(lab):
+    """A release whose workers hang while they load is undone after its start timeout."""
+    lab.start_alone(f"{ALONE}; /case/add-neighbours")
+    host = lab.db
+    first = host.run(HEAD)
     edit(host, "^def price", "import time; time.sleep(3000)")
     hangs = command(PULL, "--service shop --start-timeout 20s")
     expect_exit(lab, host, hangs, UNDONE, "has not started")
@@ -273,5 +280,6 @@ ALL = [
     deploy_irreversible,
     deploy_killed,
     deploy_neighbours,
+    deploy_hung_workers,
     deploy_compose,
 ]
