@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 /// released, and use up that space too.
 const FILE_NAMES: [&str; 2] = ["ballast", "ballast.last"];
 /// Size of each file: 1.5 times the space that the ledger keeps free.
-const FILE_BYTES: u64 = 48 << 20;
+pub const FILE_BYTES: u64 = 48 << 20;
 /// With less free space than this, the ledger soon rejects writes.
 pub const RELEASE_BELOW_BYTES: u64 = 40 << 20;
 /// Ballast is created only above this much free space, so that it does not starve the host's

@@ -6,6 +6,7 @@
 
 use hale_model::ledger::{FleetFault, FleetIncident, MAX_OPEN_FLEET_INCIDENTS};
 use hale_model::{Digest, HostName, IncidentId, Timestamp};
+use hale_storage::ballast;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -23,8 +24,9 @@ const RECOVERY_DELAY: Duration = Duration::from_secs(5);
 const QUORUM_SETTLE_DELAY: Duration = Duration::from_secs(10);
 /// A disk with less free space is full. Releasing one part of the ballast stays below this.
 pub(super) const MIN_FREE_BYTES: u64 = 96 << 20;
-/// A full disk has recovered with this much free space, which exceeds the whole ballast.
-const RECOVERED_FREE_BYTES: u64 = 160 << 20;
+/// A full disk has recovered with this much free space, which exceeds the whole ballast. With a
+/// higher threshold, the node would keep its own page open by reserving the ballast again.
+const RECOVERED_FREE_BYTES: u64 = ballast::RESERVE_ABOVE_BYTES - ballast::FILE_BYTES;
 /// The largest tolerated difference between two clocks.
 const MAX_SKEW_MS: i64 = 5_000;
 /// A skewed clock has recovered within this difference.

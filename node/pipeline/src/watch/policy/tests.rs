@@ -280,8 +280,10 @@ fn a_full_disk_resolves_only_with_room_to_spare_and_is_quiet_in_maintenance() {
     };
     assert_eq!(with(50, true), "");
     assert_eq!(with(50, false), "b raises DiskFull@131");
-    assert_eq!(with(130, false), "");
-    assert_eq!(with(200, false), "b resolves DiskFull@306");
+    assert_eq!(with(105, false), "");
+
+    // The node takes one file of ballast from 161 MiB.
+    assert_eq!(with(161 - 48, false), "b resolves DiskFull@306");
 }
 
 #[test]
