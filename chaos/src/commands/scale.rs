@@ -21,8 +21,8 @@ pub(crate) struct Scale {
     /// Seconds that an execution holds its lease.
     #[arg(long, value_name = "S", default_value_t = 30.0)]
     run_seconds: f64,
-    /// Largest cluster to simulate; 5,000 nodes take 4 GB of memory and about 9 CPU-minutes.
-    #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(10..=8_000))]
+    /// Largest cluster to simulate; 1,000 nodes take 1.6 GB and 2 CPU-minutes, which grow with the square of the size.
+    #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(10..=8_000))]
     simulate_up_to: u64,
     /// Directory whose disk is measured; use a node's data directory.
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
