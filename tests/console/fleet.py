@@ -41,7 +41,9 @@ def an_outage_of_half_the_fleet_is_one_card(s):
     card = page.locator(".alert").first
     for text in ["postgresql on sim-001", "checkout-api on sim-003", "240 more", "249 incidents"]:
         expect(card).to_contain_text(text)
-    expect(page.get_by_role("link", name="checkout-api")).to_have_count(0)
+    # Earlier outages of the service are among the latest fixes.
+    others = page.locator("main a:not(#latest-fixes a)")
+    expect(page.get_by_role("link", name="checkout-api").and_(others)).to_have_count(0)
     looks.require_cause_in_view(page)
     s.look("fleet-overview", s.admin)
     card.locator("h2 a").click()
