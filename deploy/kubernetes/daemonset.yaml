@@ -71,7 +71,7 @@ spec:
       terminationGracePeriodSeconds: 60
       containers:
         - name: hale
-          image: hale:0.13.0
+          image: hale:0.14.0
           command: [/usr/bin/hale-on-host]
           args: [node, --config, /run/hale/container/etc/hale/hale.toml, --data-dir, /var/lib/hale]
           env:
