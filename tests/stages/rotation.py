@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Runs the gallery's cases that CI draws for this code, and those that failed in an earlier draw.
+"""Runs the cases that CI draws for this code, and those that failed in an earlier draw.
 
 Usage: rotation.py [--print]
 
-With --print, it prints their names and runs nothing.
+With --print, it prints their names and runs nothing. The name of a case outside the gallery begins
+with its suite, as in `core:nats/killed`.
 """
 
 import hashlib
@@ -14,11 +15,15 @@ import subprocess
 import sys
 import tempfile
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-DRAWN_CASES = 10
+# How many cases each suite contributes. Those of the first 2 take longest, so they start first.
+DRAWN_CASES = {"remedies": 1, "restores": 1, "core": 1, "gallery": 4}
+CONCURRENT_CASES = 4
 # How often in a row a case must pass after a failure, until it is no longer repeated.
 REQUIRED_PASSES = 3
 # What the binary, the gallery's runner and its cases are made of.
@@ -29,8 +34,8 @@ CODE = [
     "deploy/systemd",
     "node",
     "playbooks",
-    "tests/gallery",
     "tests/harness",
+    *(f"tests/{suite}" for suite in DRAWN_CASES),
 ]
 # The documents and the crates' own tests among those.
 NOT_CODE = re.compile(r"\.md$|[/_]tests\.rs$|./(tests|examples|benches)/")
@@ -48,29 +53,50 @@ def digest_of_code(root: Path) -> bytes:
     return digest.digest()
 
 
+def split(name: str) -> tuple[str, str]:
+    """Returns the suite of a case, and its name there."""
+    suite, _, case = name.rpartition(":")
+    return suite or "gallery", case
+
+
 def case_file(root: Path, name: str) -> Path:
-    return root / "tests/gallery/cases" / name / "case.toml"
+    suite, case = split(name)
+    return root / "tests" / suite / "cases" / case / "case.toml"
 
 
-def candidates(root: Path) -> set[str]:
-    """Returns the cases that passed in the committed result, without those of other stages."""
-    lines = (root / "tests/gallery/result.tsv").read_text().splitlines()
-    passed = {row[0] for row in (line.split("\t") for line in lines) if row[4] == "passed"}
+def candidates(root: Path, suite: str) -> set[str]:
+    """Returns the cases of a suite that should pass in CI, without those of other stages."""
+    directory = root / "tests" / suite / "cases"
+    cases = {str(path.parent.relative_to(directory)) for path in directory.rglob("case.toml")}
+
+    # In a suite that saves no results, every case must pass.
+    saved = directory.with_name("result.tsv")
+    if saved.exists():
+        rows = [line.split("\t") for line in saved.read_text().splitlines()]
+        cases &= {row[0] for row in rows if row[4] == "passed"}
 
     def is_candidate(name: str) -> bool:
         spec = tomllib.loads(case_file(root, name).read_text())
         # CI builds only the base image.
         return spec.get("image", "base") == "base" and not spec.get("smoke")
 
-    return {name for name in passed if case_file(root, name).exists() and is_candidate(name)}
+    prefix = "" if suite == "gallery" else f"{suite}:"
+    return set(filter(is_candidate, (prefix + case for case in cases)))
 
 
 def draw(root: Path, owed: dict[str, int]) -> list[str]:
-    """Returns the cases for this code, and those that owe a pass."""
+    """Returns the cases for this code and those that owe a pass, in the order of their start."""
     seed = digest_of_code(root)
-    order = sorted(candidates(root), key=lambda name: hashlib.sha256(seed + name.encode()).digest())
-    repeated = [name for name in owed if case_file(root, name).exists()]
-    return sorted({*order[:DRAWN_CASES], *repeated})
+
+    def rank(name: str) -> bytes:
+        return hashlib.sha256(seed + name.encode()).digest()
+
+    names = []
+    for suite, count in DRAWN_CASES.items():
+        drawn = sorted(candidates(root, suite), key=rank)[:count]
+        repeated = [name for name in owed if split(name)[0] == suite]
+        names += sorted({*drawn, *repeated})
+    return [name for name in names if case_file(root, name).exists()]
 
 
 def owed_after(owed: dict[str, int], reports: list[dict[str, Any]]) -> dict[str, int]:
@@ -84,6 +110,21 @@ def owed_after(owed: dict[str, int], reports: list[dict[str, Any]]) -> dict[str,
     left = {name: count - (name in passed) for name, count in owed.items() if name not in listed}
     left |= dict.fromkeys(unexcused, REQUIRED_PASSES)
     return {name: count for name, count in left.items() if count > 0}
+
+
+def play(runner: Path, name: str) -> tuple[int, list[dict[str, Any]]]:
+    """Runs a case and prints its output in one piece. Returns the exit status and the reports."""
+    suite, case = split(name)
+    with tempfile.TemporaryDirectory() as scratch:
+        results = Path(scratch, "results.json")
+        options = ["--cases", f"{ROOT}/tests/{suite}/cases", "--jobs", "1", "--json", str(results)]
+        ended = subprocess.run(
+            [runner, case, *options], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
+        )
+        reports = json.loads(results.read_text())["cases"] if results.exists() else []
+
+    print(f"-- {name}\n{ended.stdout.decode(errors='replace')}", end="", flush=True)
+    return ended.returncode, [report | {"name": name} for report in reports]
 
 
 def main() -> int:
@@ -101,21 +142,19 @@ def main() -> int:
 
     for name in owed.keys() & names:
         print(f"{name} failed in an earlier run; passes still required: {owed[name]}", flush=True)
-    with tempfile.TemporaryDirectory(dir=target) as scratch:
-        results = Path(scratch, "results.json")
-        command = [target / "debug/hale-gallery", *names, "--jobs", "4", "--json", results]
-        status = subprocess.call(command)
-        reports = json.loads(results.read_text())["cases"] if results.exists() else []
+    with ThreadPoolExecutor(CONCURRENT_CASES) as pool:
+        played = list(pool.map(partial(play, target / "debug/hale-gallery"), names))
+    reports = [report for _, own in played for report in own]
 
-        # The rename leaves a whole file after an interruption.
-        unfinished = Path(scratch, state.name)
-        unfinished.write_text(json.dumps(owed_after(owed, reports)))
-        unfinished.rename(state)
-    return status
+    # The rename leaves a whole file after an interruption.
+    unfinished = state.with_suffix(".unfinished")
+    unfinished.write_text(json.dumps(owed_after(owed, reports)))
+    unfinished.rename(state)
+    return int(any(status for status, _ in played))
 
 
 if __name__ == "__main__":
     try:
         sys.exit(main())
     except (OSError, ValueError, subprocess.CalledProcessError) as error:
-        sys.exit(f"cannot draw the gallery's cases: {error}")
+        sys.exit(f"cannot draw the cases: {error}")
