@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-REQUIRED_SCRIPTS = ["start", "break", "check", "unharmed", "fix"]
+STACK_FILES = ["start", "check", "unharmed", "service"]
+REQUIRED_FILES = [*STACK_FILES, "break", "fix"]
 
 
 @dataclass
@@ -38,16 +39,20 @@ class Case:
         except (OSError, KeyError, TypeError, ValueError, re.error) as error:
             raise ValueError(f"cannot read the case {directory.name}: {error!r}") from error
 
-        if missing := set(REQUIRED_SCRIPTS) - case.files().keys():
+        if missing := set(REQUIRED_FILES) - case.files().keys():
             raise ValueError(f"the case {case.name} lacks {', '.join(sorted(missing))}")
         return case
 
     def files(self) -> dict[str, Path]:
-        """Returns the files of `/case` by name: the stack's scripts, overlaid by the case's own."""
-        shared = [HERE / "stacks" / self.stack / name for name in ("start", "check", "unharmed")]
+        """Returns the files of `/case` by name: the stack's, overlaid by the case's own."""
+        shared = [HERE / "stacks" / self.stack / name for name in STACK_FILES]
         own = (HERE / "cases" / self.name).iterdir()
         paths = [HERE / "stacks/lan", HERE / "stacks/hang", *shared, *own]
         return {path.name: path for path in paths if path.is_file()}
+
+    def service(self) -> str:
+        """Returns the name under which Hale discovers the application's service."""
+        return self.files()["service"].read_text().strip()
 
 
 def read_all() -> list[Case]:

@@ -21,6 +21,8 @@ Json = dict[str, Any]
 RUN_TIMEOUT = 150
 # What a service gets to recover after an action.
 RECOVERY_TIMEOUT = 25
+# What one run of the client's check may take.
+CHECK_TIMEOUT = 15
 # How long the client must succeed until an outage counts as over.
 STEADY_PERIOD = 15
 # With --keep-unit, systemd-nspawn exits with 133 when its container asks for a reboot.
@@ -106,7 +108,7 @@ class Site:
         with contextlib.suppress(RuntimeError):  # the host is off
             while self.is_up.wait(RUN_TIMEOUT):
                 began = time.time()
-                passed, output = self.shell("/case/check", 15)
+                passed, output = self.shell("/case/check", CHECK_TIMEOUT)
                 self.checks.append((began, passed, "" if passed else output[-200:]))
                 self.loads.append(os.getloadavg()[0])
                 time.sleep(max(0.5, began + 2.5 - time.time()))
@@ -145,7 +147,7 @@ class Site:
         complete = time.time()
         # A process that has ended can be started again between two regular requests.
         if self.case.kind in ("crash", "clean exit"):
-            passed, output = self.shell("/case/check", 15)
+            passed, output = self.shell("/case/check", CHECK_TIMEOUT)
             self.checks.append((complete, passed, "" if passed else output[-200:]))
         if not wait(lambda: any(at > began and not passed for at, passed, _ in self.checks), 40):
             raise RuntimeError("the client did not notice the fault")

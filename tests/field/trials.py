@@ -1,9 +1,12 @@
 """The 2 trials of a case: one with a node, and one with blind restarts and the engineer's fix."""
 
 import os
+import sys
 import time
+import tomllib
 
-from stack_host import RECOVERY_TIMEOUT, RUN_TIMEOUT, Json, Site, wait
+from outage import Case
+from stack_host import CHECK_TIMEOUT, RECOVERY_TIMEOUT, RUN_TIMEOUT, Json, Site, wait
 
 # How long the node watches the healthy host, and how long it has after the fault, in seconds.
 WARM_UP_PERIOD = 60
@@ -18,9 +21,32 @@ def recovery_timeout() -> float:
     return RECOVERY_TIMEOUT * (2 if os.getloadavg()[0] > 12 else 1)
 
 
+def config_with_check(case: Case) -> str:
+    """Returns the configuration of a team that has given Hale its client's check."""
+    return f"""{CONFIG}
+[[telemetry.checks]]
+name = "client"
+service = "{case.service()}"
+argv = ["/case/check"]
+timeout = "{CHECK_TIMEOUT}s"
+"""
+
+
 def with_hale(site: Site) -> Json:
+    return watch_node(site, CONFIG)
+
+
+def with_hale_and_check(site: Site) -> Json:
+    # A server that was started by hand has no name, so this is no error.
+    service = site.case.service()
+    if service not in tomllib.loads(site.host.run("hale discover")).get("services", {}):
+        print(f"{site.case.name}: Hale discovers no service named {service}", file=sys.stderr)
+    return watch_node(site, config_with_check(site.case))
+
+
+def watch_node(site: Site, config: str) -> Json:
     """Watches the node alone, and then approves the first announced request that is pending."""
-    site.host.write("/etc/hale/hale.toml", CONFIG)
+    site.host.write("/etc/hale/hale.toml", config)
     install = "ln -s /usr/local/bin/hale /usr/bin/; cp /case/hale.service /etc/systemd/system/"
     site.shell(f"{install}; systemctl daemon-reload; systemctl enable --now hale", must=True)
     time.sleep(WARM_UP_PERIOD)

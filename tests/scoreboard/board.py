@@ -51,14 +51,14 @@ class Row:
 
 
 def violations(has_harmed: bool, is_silent: bool, false_ends: int) -> list[str]:
-    """Names the findings that fail a run."""
+    """Names the findings that can fail a run."""
     findings = {"harm": has_harmed, "silent outage": is_silent, "false end": false_ends}
     return [name for name, is_found in findings.items() if is_found]
 
 
 @dataclass
 class Evidence:
-    """The directories of the finished trials. Each build of Hale has its own for each load."""
+    """The directories of the finished trials. Each build of Hale has its own for each variant."""
 
     hale: Path
     restart: Path
@@ -68,11 +68,10 @@ class Evidence:
         return self.hale / "hale"
 
     @classmethod
-    def open(cls, out: Path, binary: Path, busy: int = 0) -> "Evidence":
+    def open(cls, out: Path, binary: Path, variant: str = "") -> "Evidence":
         """Copies the binary, so that a build during the run does not change it."""
         digest = hashlib.sha256(binary.read_bytes()).hexdigest()[:12]
-        load = f"-busy-{busy}" if busy else ""
-        evidence = cls(out / f"hale-{digest}{load}", out / "restart")
+        evidence = cls(out / f"hale-{digest}{variant}", out / "restart")
         for directory in (evidence.hale, evidence.restart):
             directory.mkdir(parents=True, exist_ok=True)
         if not evidence.binary.exists():
