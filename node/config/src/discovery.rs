@@ -156,7 +156,7 @@ impl Config {
     pub fn complete(&mut self, running: &[RunningUnit], node_is_unit: bool) {
         self.share_socket_settings();
         let software = self.software();
-        for service in self.local_services() {
+        for service in self.described_services() {
             let facts = self.facts_mut(&service);
             let hints = ServiceHints {
                 name: service.as_str(),
@@ -214,7 +214,7 @@ impl Config {
     /// Records the unit behind each reverse proxy. The service that this unit runs gets the proxy's
     /// health URL as its `front_url`.
     pub fn discover_upstreams(&mut self, running: &[RunningUnit]) {
-        for service in self.local_services() {
+        for service in self.described_services() {
             add_upstream(&service, self.facts_mut(&service), running);
         }
         let services = &mut self.executor.services;

@@ -21,6 +21,7 @@ mod shared;
 #[cfg(test)]
 mod tests;
 mod validate;
+mod written;
 
 pub use error::ConfigError;
 pub use hale_notify::NotifyConfig;
@@ -75,4 +76,7 @@ pub struct Config {
     pub breakers: safety::BreakersConfig,
     /// Redaction patterns in addition to the built-in rules.
     pub redaction: safety::RedactionConfig,
+    /// What the file itself says about the services; none until it is settled.
+    #[serde(skip)]
+    written: Option<written::Written>,
 }

@@ -2,6 +2,7 @@
 
 use super::Config;
 use super::error::{ConfigError, invalid};
+use super::written::Written;
 use hale_model::HostName;
 use hale_telemetry::discovery::units::qualified_name;
 use std::path::Path;
@@ -44,6 +45,9 @@ impl Config {
         self.inherit_query_limit();
         self.add_sensor_facts();
         self.add_tcp_checks(|_| true);
+        if self.written.is_none() {
+            self.written = Some(Written::of(&self));
+        }
         self.executor.max_hosts_percent = Some(self.breakers.hosts_percent);
         self.executor.has_terminals = self.node.terminals;
         self.validate()?;

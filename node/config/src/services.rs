@@ -15,6 +15,30 @@ impl Config {
     /// Returns the configured services of this host, sorted and without duplicates. Budgets that
     /// are a percentage of a service's hosts count these.
     pub fn local_services(&self) -> Vec<ServiceName> {
+        let mut all = BTreeSet::from_iter(self.described_services());
+        for service in self
+            .telemetry
+            .checks
+            .iter()
+            .filter_map(|c| c.service.clone())
+        {
+            if all.len() < MAX_SERVICES {
+                all.insert(service);
+            }
+        }
+        all.into_iter().collect()
+    }
+
+    /// Returns those, and the services that only a log names.
+    pub(super) fn named_services(&self) -> Vec<ServiceName> {
+        let mut all = BTreeSet::from_iter(self.local_services());
+        all.extend(self.telemetry.logs.iter().filter_map(|l| l.service.clone()));
+        all.into_iter().collect()
+    }
+
+    /// Returns the services that have more than a check program. Only these are looked for among the
+    /// running units, so that a check alone lets Hale act on nothing that it has not discovered.
+    pub(super) fn described_services(&self) -> Vec<ServiceName> {
         let declared = self
             .services
             .keys()

@@ -32,7 +32,7 @@ pub(super) async fn run(out: &Out) -> Exit {
         .map_err(offline)?;
     let mut discovery = Discovery::default();
     discovery.scan(&empty);
-    let sections = discovery.sections();
+    let sections = discovery.sections(&empty);
     let mut config = empty.with_found(&sections).map_err(offline)?;
     config.discover_upstreams(&hale_telemetry::discovery::running::running_units());
     config.watch_clients();

@@ -1,6 +1,6 @@
 //! Keeps track of the servers and the system log that a node watches without configuration.
 
-use hale_config::found::SYSLOG_FILES;
+use hale_config::found::{Found, SYSLOG_FILES};
 use hale_config::{Config, TelemetryConfig};
 use hale_host::boot::{self, Phase};
 use hale_model::ledger::MAX_SERVICES;
@@ -67,7 +67,7 @@ impl Discovery {
         self.listeners = Listeners::default();
     }
 
-    /// Finds what runs now and is not part of `configured`.
+    /// Finds what runs now and is not fully described in `configured`.
     pub fn scan(&mut self, configured: &Config) {
         let before = self.inventory.clone();
         self.inventory.note_boot(now());
@@ -86,10 +86,19 @@ impl Discovery {
         };
         if !self.inspected.as_ref().is_some_and(is_current) {
             let mut scan = scan::inspect(&candidates);
-            scan.servers.retain(|server| !configured.covers(server));
+            scan.servers
+                .retain(|server| !configured.covers(Found::Server(server.software(), server)));
             let known = &mut self.inventory.servers;
-            known.retain(|known| !configured.covers(&known.server));
-            let taken = configured.local_services();
+            known.retain(|known| !configured.covers(Found::Server(&known.name, &known.server)));
+
+            // A server keeps its name if the file adds something under that name.
+            let new = scan.servers.iter().map(|s| Found::Server(s.software(), s));
+            let all = new.chain(known.iter().map(|k| Found::Server(&k.name, &k.server)));
+            let mut taken = configured.local_services();
+            taken.retain(|name| {
+                configured.is_complete(name)
+                    || !all.clone().any(|s| configured.shares_name(name, s))
+            });
             let taken: Vec<_> = taken.iter().map(ToString::to_string).collect();
             self.inventory.update(scan.servers, &taken, now());
             self.notes = scan.notes;
@@ -130,10 +139,13 @@ impl Discovery {
         self.inventory
             .applications
             .sort_by_key(|application| (application.is_users(), application.is_worker));
-        let others = configured.local_services().len() + self.inventory.servers.len();
+        let applications = &self.inventory.applications;
+        let mut others = configured.local_services();
+        others.retain(|name| applications.iter().all(|a| a.name() != name.as_str()));
+        let others = others.len() + self.inventory.servers.len();
         let limit = MAX_APPLICATIONS.min(MAX_SERVICES.saturating_sub(others));
         let known = &mut self.inventory.applications;
-        known.retain(|application| !configured.covers_application(application));
+        known.retain(|application| !configured.covers(Found::Application(application)));
         for Application { unit, .. } in known.split_off(limit.min(known.len())) {
             self.note(format!(
                 "skipped {unit}: the limit is {limit} applications; configure it to have it watched"
@@ -155,7 +167,7 @@ impl Discovery {
             };
             servers.chain(applications).any(|own| own.port() == port)
                 || inventory.containers.iter().any(|k| k.ports.contains(&port))
-                || configured.covers_application(&listener)
+                || configured.describes(Found::Application(&listener))
         };
         self.ports.scan(&mut known, is_watched, now());
         self.inventory.by_hand = known;
@@ -164,14 +176,20 @@ impl Discovery {
     fn scan_containers(&mut self, configured: &Config) {
         let mut known = std::mem::take(&mut self.inventory.containers);
         let mut taken: Vec<String> = self.inventory.names().map(str::to_owned).collect();
-        taken.extend(configured.local_services().iter().map(ToString::to_string));
+        let mut others = configured.local_services();
+        others.retain(|name| {
+            let own = configured.services.get(name.as_str());
+            let container = own.and_then(|facts| facts.get("container"));
+            configured.is_complete(name) || container.is_some_and(|other| other != name.as_str())
+        });
+        taken.extend(others.iter().map(ToString::to_string));
         let is_taken = |name: &str| taken.iter().any(|other| other == name);
         let delay = configured.telemetry.forget_after.0;
         let is_missed = |name: &str| self.inventory.reboot.concerns(name);
         let mut notes = self
             .engines
             .scan(&mut known, is_taken, is_missed, delay, now());
-        known.retain(|container| !configured.covers_container(container));
+        known.retain(|container| !configured.covers(Found::Container(container)));
         let limit = MAX_CONTAINERS.min(MAX_SERVICES.saturating_sub(taken.len()));
         for containers::Known { name, .. } in known.split_off(limit.min(known.len())) {
             notes.push(format!(
@@ -228,21 +246,26 @@ impl Discovery {
         }
     }
 
-    /// Returns the sections of a configuration file that watch everything that was found.
-    pub fn sections(&self) -> Vec<Value> {
+    /// Returns the sections of a configuration file that add everything that was found to `configured`.
+    pub fn sections(&self, configured: &Config) -> Vec<Value> {
         let inventory = &self.inventory;
         let reboot = &inventory.reboot;
-        let servers = inventory.servers.iter();
-        let servers = servers.map(|k| reboot.adapt(&k.name, k.server.sections(&k.name)));
+        let servers = inventory.servers.iter().map(|k| {
+            let sections = reboot.adapt(&k.name, k.server.sections(&k.name));
+            (Found::Server(&k.name, &k.server), sections)
+        });
         let applications = inventory.applications.iter();
-        let applications = applications.map(|a| reboot.adapt(a.name(), a.sections()));
+        let applications =
+            applications.map(|a| (Found::Application(a), reboot.adapt(a.name(), a.sections())));
         let containers = inventory.containers.iter();
-        let containers = containers.map(|k| reboot.adapt(&k.service, k.sections()));
-        let by_hand = inventory.by_hand.iter().filter(|k| reboot.misses(&k.name));
-        let by_hand = by_hand.map(|k| reboot.adapt(&k.name, k.sections()));
+        let containers =
+            containers.map(|k| (Found::Container(k), reboot.adapt(&k.service, k.sections())));
+        let mut all = configured.adopt(servers.chain(applications).chain(containers).collect());
 
-        let services = servers.chain(applications).chain(containers).chain(by_hand);
-        services.chain(self.system_log.clone()).collect()
+        let by_hand = inventory.by_hand.iter().filter(|k| reboot.misses(&k.name));
+        all.extend(by_hand.map(|k| reboot.adapt(&k.name, k.sections())));
+        all.extend(self.system_log.clone());
+        all
     }
 
     /// Logs and stores the changes since `before`.

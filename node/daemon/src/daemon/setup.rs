@@ -86,7 +86,7 @@ impl ConfigSource {
         }
         self.discovery.invalidate();
         self.discovery.scan(&configured);
-        let found = self.with_found(&file);
+        let found = self.with_found(&file, &configured);
         self.loaded = Some(Arc::new((file, configured.clone())));
         Ok(found.unwrap_or(configured))
     }
@@ -100,22 +100,27 @@ impl ConfigSource {
     /// only a reload puts an edit in force.
     pub(super) fn rediscover(&mut self) -> Option<Config> {
         let (file, configured) = &*self.loaded.clone()?;
-        let before = self.discovery.sections();
+        let before = self.discovery.sections(configured);
         self.discovery.scan(configured);
-        let is_changed = self.discovery.sections() != before;
-        is_changed.then(|| self.with_found(file).unwrap_or_else(|| configured.clone()))
+        let is_changed = self.discovery.sections(configured) != before;
+        let found = is_changed.then(|| self.with_found(file, configured))?;
+        Some(found.unwrap_or_else(|| configured.clone()))
     }
 
     /// Returns the file with everything that was found. `None` if that adds nothing or is invalid.
-    fn with_found(&mut self, file: &Config) -> Option<Config> {
-        let sections = Some(self.discovery.sections()).filter(|s| !s.is_empty())?;
+    fn with_found(&mut self, file: &Config, configured: &Config) -> Option<Config> {
+        let sections = Some(self.discovery.sections(configured)).filter(|s| !s.is_empty())?;
         let config = file.clone().with_found(&sections).inspect_err(|error| {
             tracing::warn!("cannot watch the discovered servers: {}", error.summary());
         });
         let mut config = self.complete(config.ok()?);
-        config.decision.workers = self.discovery.workers().collect();
-        config.decision.user_services = self.discovery.user_services().collect();
-        config.decision.ssh_service = self.discovery.ssh_service();
+
+        // A service with a section of its own is one that the team wants repaired.
+        let is_unnamed = |name: &String| !file.services.contains_key(name);
+        let (decision, found) = (&mut config.decision, &self.discovery);
+        decision.workers = found.workers().filter(is_unnamed).collect();
+        decision.user_services = found.user_services().filter(is_unnamed).collect();
+        decision.ssh_service = found.ssh_service().filter(is_unnamed);
         config.telemetry.skipped = self.discovery.skipped(&config);
         Some(config)
     }

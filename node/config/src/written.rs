@@ -1,0 +1,58 @@
+//! What the team has written about its services, as opposed to what Hale derives or discovers.
+
+use super::Config;
+use super::discovery::{port, text};
+use hale_model::ServiceName;
+use hale_telemetry::discovery::monitored;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The settings that say how a service is run.
+const RUNTIME_SETTINGS: [&str; 4] = ["unit", "container", "manager", "restart_command"];
+
+/// The file's own statements. They are noted before discovery adds to the same sections.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Written {
+    /// The services with both a runtime and a health check or database sensor.
+    pub(super) complete: BTreeSet<ServiceName>,
+    /// The services with a unit, a container or a port. The others have only their name.
+    pub(super) located: BTreeSet<ServiceName>,
+    /// The names of each service's URL checks.
+    urls: BTreeMap<ServiceName, Vec<String>>,
+}
+
+impl Written {
+    /// Reads a settled configuration to which nothing has been added.
+    pub(super) fn of(config: &Config) -> Self {
+        let (telemetry, mut written) = (&config.telemetry, Self::default());
+        for (service, facts) in &config.executor.services {
+            let mut monitored = telemetry.services.iter();
+            let has_unit = monitored.any(|one| one.name == *service && one.unit.is_some());
+            let has_runtime = has_unit || RUNTIME_SETTINGS.iter().any(|k| facts.contains_key(*k));
+            let is_checked = monitored::has_database_sensor(telemetry, service)
+                || telemetry.health.iter().any(|c| c.service == *service);
+
+            if has_runtime && is_checked {
+                written.complete.insert(service.clone());
+            }
+            if has_unit || text(facts, "container").is_some() || port(facts).is_some() {
+                written.located.insert(service.clone());
+            }
+        }
+
+        for (at, check) in telemetry.health.iter().enumerate() {
+            if let (Some(_), Ok(probe)) = (&check.http, check.probe(at)) {
+                let names = written.urls.entry(check.service.clone()).or_default();
+                names.push(check.label(&probe));
+            }
+        }
+        written
+    }
+}
+
+impl Config {
+    /// Returns the names of the URL checks that the team has written for a service.
+    pub fn url_checks(&self, service: &ServiceName) -> &[String] {
+        let names = self.written.as_ref().and_then(|all| all.urls.get(service));
+        names.map_or(&[], Vec::as_slice)
+    }
+}
