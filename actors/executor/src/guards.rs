@@ -1,11 +1,12 @@
 //! Safety rules, one per file. They read the host only through `hale-host`, and change nothing.
 //!
-//! [`Guards`] applies to every run, whatever its playbook: maintenance, impact, withdrawals, work
-//! in progress, lost volumes, former primaries, failing dependencies and the hourly circuit breaker.
+//! [`Guards`] applies to every run, whatever its playbook: maintenance, impact, withdrawals, consent,
+//! work in progress, lost volumes, former primaries, failing dependencies and the hourly circuit breaker.
 //! The other rules back the `systemd_unit` and `concurrency_check` steps.
 
 mod answer;
 mod closed_listener;
+mod consent;
 mod disruption;
 mod downstream;
 mod failing_check;
@@ -28,6 +29,7 @@ pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;
 
 use crate::actions::{Stop, Tools, command};
+use crate::consent::{Restart, Terms};
 use crate::journal::{Intent, Phase};
 use crate::run::{Guard, Point, Verdict};
 use answer::{Answer, Reading, unknown_gate};
@@ -97,6 +99,10 @@ pub struct Checks {
 pub struct Ports {
     /// What a playbook may do on a service.
     pub permit: Port<(PlaybookName, Option<ServiceName>), Permit>,
+    /// What the team has said about restarts of a service, and about a playbook on it.
+    pub terms: Port<(PlaybookName, Option<ServiceName>), Terms>,
+    /// A service's check program or database sensor that fails, and when its latest run began.
+    pub failing_sensor: Port<ServiceName, Option<(String, Timestamp)>>,
     /// The maintenance windows that are in effect.
     pub windows: Port<(), Vec<Window>>,
     /// A service's health checks; none if it has no checks.
@@ -114,7 +120,7 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Returns the ports of a node in `auto` mode that has no windows, checks or breaker.
+    /// Returns the ports of a node in `auto` mode that may restart anything, and has no windows, checks or breaker.
     pub fn unrestricted() -> Self {
         let permit = Permit {
             mode: NodeMode::Auto,
@@ -127,6 +133,14 @@ impl Ports {
         };
         Self {
             permit: port(move |_| async move { permit }),
+            terms: port(|_| async {
+                Terms {
+                    default: Some(Restart::Auto),
+                    has_extended_restarts: true,
+                    ..Terms::default()
+                }
+            }),
+            failing_sensor: port(|_| async { None }),
             windows: port(|()| async { vec![] }),
             checks: port(|_| async { None }),
             traces: port(|_| async { None }),
@@ -243,6 +257,10 @@ impl<'a> Guards<'a> {
             }
         }
 
+        // Consent comes last, because a request for it promises that nothing else is in the way.
+        if self.is_unattended() && !self.asks_anyway() {
+            Box::pin(self.require_consent(guard.point, &steps, &affected)).await?;
+        }
         if is_first && self.is_unattended() && !self.asks_anyway() {
             self.circuit_breaker().await?;
         }
@@ -463,11 +481,7 @@ impl<'a> Guards<'a> {
         }
 
         if !permit.may_reverse {
-            self.apply(
-                "the target",
-                WITHDRAWN,
-                Box::pin(self.reboot(steps, permit)).await,
-            )?;
+            self.apply("the target", WITHDRAWN, Box::pin(self.reboot(steps)).await)?;
             let found = Box::pin(self.withdrawal(steps, is_first)).await;
             let reading = found.map(|why| why.map(withdrawal_gate).map(Verdict::NeedsApproval));
             self.apply("the target", WITHDRAWN, reading)?;

@@ -8,6 +8,7 @@
 pub mod actions;
 pub mod actor;
 pub mod config;
+pub mod consent;
 pub mod env;
 pub mod error;
 mod facts;

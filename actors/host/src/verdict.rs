@@ -9,8 +9,11 @@ use hale_model::redact;
 use std::time::Duration;
 
 /// Returns the verdict on a service. Only the clients of the last `period` count as served.
-pub async fn of(facts: &Facts, period: Duration) -> Verdict {
-    let verdict = Box::pin(read(facts, period)).await;
+///
+/// `reported` is what its check programs and database sensors hold against it. Only their sensors
+/// may run those.
+pub async fn of(facts: &Facts, period: Duration, reported: Option<Verdict>) -> Verdict {
+    let verdict = Box::pin(read(facts, period, reported)).await;
     let verdict =
         verdict.unwrap_or_else(|why| Verdict::Doubtful(format!("it cannot be examined: {why}")));
 
@@ -36,7 +39,11 @@ pub(crate) async fn of_manager(facts: &Facts) -> Result<Option<Verdict>, ReadErr
     })
 }
 
-async fn read(facts: &Facts, period: Duration) -> Result<Verdict, ReadError> {
+async fn read(
+    facts: &Facts,
+    period: Duration,
+    reported: Option<Verdict>,
+) -> Result<Verdict, ReadError> {
     let of_manager = of_manager(facts).await?;
     // This includes the failures of its clients.
     let health = facts.health().await?;
@@ -55,6 +62,9 @@ async fn read(facts: &Facts, period: Duration) -> Result<Verdict, ReadError> {
     }
     if let Some(failure) = health.and_then(|health| health.error_message()) {
         return Ok(Verdict::Fails(format!("it still fails: {failure}")));
+    }
+    if let Some(verdict) = reported {
+        return Ok(verdict);
     }
 
     // An empty database passes every check, so only a person can tell when this has ended.
@@ -157,13 +167,15 @@ mod tests {
         let checks = serde_json::json!([{ "tcp": address }]);
         target.settings.insert("name".into(), "mill".into());
         target.settings.insert("health_checks".into(), checks);
-        let verdict = async || {
+        let verdict = async |reported| {
             let facts = Facts::new(target.clone(), Arc::default());
-            of(&facts, Duration::from_secs(60)).await
+            of(&facts, Duration::from_secs(60), reported).await
         };
 
-        assert_eq!(verdict().await, Verdict::Works);
+        assert_eq!(verdict(None).await, Verdict::Works);
+        let program = Verdict::Fails("its check flour still fails".into());
+        assert_eq!(verdict(Some(program.clone())).await, program);
         drop(listener);
-        assert!(matches!(verdict().await, Verdict::Fails(_)));
+        assert!(matches!(verdict(None).await, Verdict::Fails(_)));
     }
 }

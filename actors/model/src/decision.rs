@@ -347,6 +347,12 @@ pub const OVERLOAD_GATE: &str = "overload";
 /// The name of the gate that fails while traces blame a dependency of the service.
 pub const DOWNSTREAM_GATE: &str = "downstream";
 
+/// The name of the gate that fails while the team has not consented to a restart.
+pub const CONSENT_GATE: &str = "consent";
+
+/// The gates that can pass by themselves. Consent begins when the team's check fails.
+pub const CLEARING_GATES: [&str; 3] = [REST_GATE, DOWNSTREAM_GATE, CONSENT_GATE];
+
 /// Returns whether a decision's best match is good enough to be shown as the incident's playbook.
 pub fn is_match(route: Route, gates: &[Gate]) -> bool {
     let reached_threshold = |gate: &Gate| gate.name == "confidence_to_ask" && gate.passed;
@@ -482,7 +488,7 @@ impl Decision {
     /// Returns whether it needs approval only for reasons that can pass by themselves.
     pub fn may_clear(&self) -> bool {
         let mut failed = self.gates.iter().filter(|gate| !gate.passed).peekable();
-        let can_pass = |gate: &Gate| [REST_GATE, DOWNSTREAM_GATE].contains(&gate.name.as_str());
+        let can_pass = |gate: &Gate| CLEARING_GATES.contains(&gate.name.as_str());
         failed.peek().is_some() && failed.all(can_pass)
     }
 

@@ -64,9 +64,9 @@ pub use response::{
     TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
 pub use response::{
-    ChangeList, Handling, HostChange, HostRisk, PlannedRemedy, RiskList, ServiceCoverage,
-    ServiceGroup, ServiceInstance, ServiceList, ServiceLog, ServiceLogLine, ServiceVerdict,
-    SnapshotView, UnattendedUse, Unexamined,
+    ChangeList, ConsentState, Handling, HostChange, HostRisk, PlannedRemedy, RestartConsent,
+    RiskList, ServiceCoverage, ServiceGroup, ServiceInstance, ServiceList, ServiceLog,
+    ServiceLogLine, ServiceVerdict, SnapshotView, UnattendedUse, Unexamined,
 };
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use response::{Dropped, Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};

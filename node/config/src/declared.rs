@@ -2,6 +2,7 @@
 
 use super::Facts;
 use super::error::{ConfigError, invalid};
+use hale_executor::consent::{RESTART, Restart};
 use hale_executor::guards::{AUTO_REVERT, AutoRevert, MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 use hale_host::container::{Engine, Reference};
 use hale_host::manager::{Managed, Supervisor};
@@ -65,6 +66,11 @@ impl DeclaredSensors {
         }
         if let Some(Err(why)) = facts.get(AUTO_REVERT).cloned().map(AutoRevert::try_from) {
             return Err(error(AUTO_REVERT, why));
+        }
+        // A custom playbook may have read a command from this key before Hale did.
+        let restart = facts.get(RESTART).filter(|value| !value.is_array());
+        if let Some(Err(why)) = restart.cloned().map(Restart::try_from) {
+            return Err(error(RESTART, why));
         }
         let is_valid =
             |limit: &str| duration::parse(limit).is_some_and(|d| d <= MAX_REOPEN_TIMEOUT);

@@ -126,6 +126,8 @@ pub struct DecisionConfig {
     pub learn_first: ConfigDuration,
     /// When restores run unattended, for the services that do not set it.
     pub auto_revert: Option<hale_executor::guards::AutoRevert>,
+    /// Whether running services may be restarted unattended, for those that do not set it.
+    pub restart: Option<hale_executor::consent::Restart>,
     /// Whether discovered workers and supervised programs are repaired unattended. The default is true
     /// unless an earlier release created the cluster.
     pub repair_workers: Option<bool>,
@@ -138,7 +140,8 @@ pub struct DecisionConfig {
     /// The names of those services.
     #[serde(skip)]
     pub user_services: Vec<String>,
-    /// Whether the extended repairs run unattended. It has the same default.
+    /// Whether the extended repairs run unattended. It has the same default. If the file says `true`,
+    /// that is also consent to restarts.
     pub extended_repairs: Option<bool>,
     /// The name of the system's SSH server, if it was discovered.
     #[serde(skip)]
@@ -160,6 +163,7 @@ impl Default for DecisionConfig {
             ask_at: 0.70,
             learn_first: ConfigDuration::secs(600),
             auto_revert: None,
+            restart: None,
             repair_workers: None,
             workers: Vec::new(),
             repair_user_services: None,

@@ -1,5 +1,6 @@
 //! Autonomy levels: how much each playbook may do, and the evidence that promotes it.
 
+mod consent;
 mod forecast;
 pub mod levels;
 pub(super) mod promotion;

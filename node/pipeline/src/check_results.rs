@@ -6,8 +6,14 @@ use hale_host::served;
 use hale_host::startup::quiet;
 use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
+use std::time::Duration;
+
+/// A failing check is repeated sooner than this, unless it can no longer run.
+const MAX_FAILURE_AGE: Duration = Duration::from_secs(300);
+/// The value of `check.state` for a warning.
+const WARNING: f64 = 1.0;
 
 /// The results of all services that have checks.
 #[derive(Debug, Default)]
@@ -17,6 +23,8 @@ pub(super) struct CheckResults(Mutex<BTreeMap<ServiceName, ServiceChecks>>);
 struct ServiceChecks {
     /// The checks whose latest result is a failure.
     failing: BTreeMap<SeriesKey, Timestamp>,
+    /// Those of them that only warn.
+    warning: BTreeSet<SeriesKey>,
     /// When each check last passed.
     passed: BTreeMap<SeriesKey, Timestamp>,
     /// The last batch after which no check was failing.
@@ -53,8 +61,12 @@ impl CheckResults {
     /// only for its own check: a server can accept connections while it still recovers.
     pub(super) fn observe_quiet(&self, at: Timestamp, samples: &[Sample]) {
         let mut all = lock(&self.0);
-        for (service, check, has_passed) in results(samples) {
-            let checks = all.entry(service.clone()).or_default();
+        for (service, sample, has_passed) in results(samples) {
+            let (checks, check) = (all.entry(service.clone()).or_default(), &sample.series);
+            match !has_passed && sample.value == WARNING {
+                true => checks.warning.insert(check.clone()),
+                false => checks.warning.remove(check),
+            };
             if has_passed {
                 if checks.failing.remove(check).is_some() {
                     checks.recovered_at = Some(at);
@@ -77,6 +89,45 @@ impl CheckResults {
         let mut verdict = lock(&self.0).get(service).map(verdict).unwrap_or_default();
         verdict.is_failing |= served::is_in_doubt(service.as_str());
         verdict
+    }
+
+    /// Returns a service's checks that report an outage, each with the time of its latest result.
+    pub(super) fn outages(
+        &self,
+        service: &ServiceName,
+        now: Timestamp,
+    ) -> Vec<(SeriesKey, Timestamp)> {
+        let all = lock(&self.0);
+        let Some(checks) = all.get(service) else {
+            return vec![];
+        };
+        let failing = checks
+            .failing
+            .iter()
+            .map(|(check, at)| (check.clone(), *at));
+        failing
+            .filter(|(check, at)| {
+                !checks.warning.contains(check) && now.since(*at) < MAX_FAILURE_AGE
+            })
+            .collect()
+    }
+
+    /// Names the check program or database sensor that has reported an outage last. The verdict
+    /// repeats health checks itself.
+    pub(super) fn failing_sensor(
+        &self,
+        service: &ServiceName,
+        now: Timestamp,
+    ) -> Option<(String, Timestamp)> {
+        let outages = self.outages(service, now).into_iter();
+        let sensors = outages.filter(|(check, _)| check.metric.as_str() != "health.up");
+        let (check, at) = sensors.max_by_key(|(_, at)| *at)?;
+        let name = check.labels.get("check");
+        let name = name.map_or_else(
+            || "its database sensor".into(),
+            |name| format!("its check {name}"),
+        );
+        Some((name, at))
     }
 
     /// Returns the services whose checks fail.
@@ -106,8 +157,8 @@ impl CheckResults {
     }
 }
 
-/// Returns the service, the check and whether it passed, for each sample that is a check's result.
-fn results(samples: &[Sample]) -> impl Iterator<Item = (&ServiceName, &SeriesKey, bool)> {
+/// Returns the service, the sample and whether it passed, for each sample that is a check's result.
+fn results(samples: &[Sample]) -> impl Iterator<Item = (&ServiceName, &Sample, bool)> {
     samples.iter().filter_map(|sample| {
         // The absence of such a finding does not show that a service works.
         if sample
@@ -123,7 +174,7 @@ fn results(samples: &[Sample]) -> impl Iterator<Item = (&ServiceName, &SeriesKey
             "check.state" => sample.value == 0.0,
             _ => return None,
         };
-        Some((sample.service.as_ref()?, &sample.series, has_passed))
+        Some((sample.service.as_ref()?, sample, has_passed))
     })
 }
 
@@ -166,6 +217,27 @@ mod tests {
                 passed_at: Some(at(passed_at)),
             };
             assert_eq!(results.get(&shop()), Some(expected), "{failing:?}");
+        }
+    }
+
+    #[test]
+    fn a_sensor_fails_while_its_latest_result_is_critical_and_recent() {
+        let (results, at) = (CheckResults::default(), Timestamp::from_secs);
+        let state = |value| {
+            let series = SeriesKey::new("check.state").with("check", "orders");
+            [
+                Sample::gauge(series, value).of(&shop()),
+                up("health.up", 0.0),
+            ]
+        };
+
+        results.observe(at(10), &state(2.0));
+        let expected = ("its check orders".to_owned(), at(10));
+        assert_eq!(results.failing_sensor(&shop(), at(11)), Some(expected));
+        assert_eq!(results.failing_sensor(&shop(), at(400)), None);
+        for value in [1.0, 0.0] {
+            results.observe(at(12), &state(value));
+            assert_eq!(results.failing_sensor(&shop(), at(13)), None, "{value}");
         }
     }
 

@@ -125,6 +125,15 @@ impl Context {
                     context.levels(|levels| levels.permit(&request.0, request.1.as_ref()))
                 },
             ),
+            terms: context_port(
+                self,
+                |context, request: (PlaybookName, Option<ServiceName>)| async move {
+                    context.terms(Some(&request.0), request.1.as_ref())
+                },
+            ),
+            failing_sensor: context_port(self, |context, service| async move {
+                context.checks.failing_sensor(&service, now())
+            }),
             windows: context_port(self, |context, ()| async move {
                 let consensus = &context.deps.consensus;
                 let active = |l: &hale_consensus::Ledger| context.deps.windows.active(l);

@@ -2,7 +2,10 @@
 
 use crate::Context;
 use crate::autonomy::levels::Levels;
-use hale_api::{Handling, ServiceCoverage, ServiceInstance, ServiceVerdict};
+use hale_api::{
+    ConsentState, Handling, RestartConsent, ServiceCoverage, ServiceInstance, ServiceVerdict,
+};
+use hale_executor::consent::{self, Consent};
 use hale_host::facts::traits;
 use hale_host::manager::Managed;
 use hale_host::served::{self, Coverage};
@@ -191,8 +194,14 @@ impl Context {
             library: &self.deps.library.snapshot(),
             ledger: &self.read_stale(Clone::clone),
         };
-        let mut remedies =
-            traits.map_or_else(Vec::new, |traits| levels.common_remedies(service, &traits));
+        let consent = traits.as_ref().map(|traits| {
+            let terms = self.terms(None, Some(service));
+            consent::of(&terms, traits.container.as_ref(), traits.is_store)
+        });
+        let known = traits.as_ref().zip(consent.as_ref());
+        let mut remedies = known.map_or_else(Vec::new, |(traits, consent)| {
+            levels.common_remedies(service, traits, consent)
+        });
         let mut further_remedies = levels.further_remedies(service);
 
         if self.is_in_maintenance(Some(service)) {
@@ -204,9 +213,20 @@ impl Context {
         remedies.sort_by_key(|remedy| remedy.handling);
         further_remedies.sort_by_key(|remedy| remedy.handling);
         ServiceCoverage {
+            consent: consent.map(|consent| shown(consent, service)),
             remedies,
             further_remedies,
             ..ServiceCoverage::default()
         }
     }
+}
+
+fn shown(consent: Consent, service: &ServiceName) -> RestartConsent {
+    let (state, source) = match consent {
+        Consent::Given(source) => (ConsentState::Given, source),
+        Consent::WhenFailing(check) => (ConsentState::WhenCheckFails, check),
+        Consent::Absent => (ConsentState::Absent, consent::advice(Some(service))),
+        Consent::Refused(source) => (ConsentState::Refused, source),
+    };
+    RestartConsent { state, source }
 }

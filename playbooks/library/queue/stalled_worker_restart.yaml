@@ -1,6 +1,6 @@
 metadata:
   name: stalled_worker_restart
-  version: "1.0.0"
+  version: "2.0.0"
   summary: Restart a worker that has done nothing for twice as long as its longest known job.
   description: >
     A worker is alive and takes no jobs while its queue grows. It has not computed, written or logged for a minute,
@@ -24,15 +24,15 @@ diagnose:
     timeout: 7s
     condition: >-
       facts.?health.?failure.orValue('') == 'stalled' && has(facts.stack) && facts.stack.loses_nothing &&
-      facts.stack.all_work && facts.cause.is_unexplained
-    reason: It works, has changed or names a cause, or a service that it needs is failing.
+      facts.stack.all_work && facts.cause.restart != 'blocked'
+    reason: It works or has changed, what stops it is still there, or a service that it needs is failing.
 
 pre_execution_checks:
   - name: is_still_stalled
     type: condition
     condition: >-
       facts.?health.?failure.orValue('') == 'stalled' && has(facts.stack) && facts.stack.loses_nothing &&
-      facts.stack.all_work && facts.cause.is_unexplained
+      facts.stack.all_work && facts.cause.restart != 'blocked'
     reason: It has gone on meanwhile.
   - name: awaits_no_database
     type: condition
@@ -46,7 +46,6 @@ pre_execution_checks:
     condition: >-
       facts.worker.?request.?peer_is_available.orValue(true)
     reason: A new process would wait for the same server.
-  - use: worker_is_not_paused
   - { name: before, type: value, values: { wakeups: facts.worker.wakeups } }
   - { name: watch, type: command, when: checks.before.wakeups > 0, argv: [sleep, "12"], timeout: 30s }
   - { name: after, type: facts, retries: 2, fail_action: escalate }

@@ -1,6 +1,6 @@
 metadata:
   name: worker_stands_still_restart
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Restart a worker that has work waiting and makes no progress.
   description: >
     A worker or consumer is stuck and processes nothing, though its process is alive and logs no error: messages,
@@ -59,17 +59,6 @@ diagnose:
 pre_execution_checks:
   - use: is_application
     with: { protected: "${params.keeps_data}" }
-  - use: worker_is_not_paused
-  - name: is_not_backing_off
-    type: journal
-    when: facts.worker.state == 'sleeping' && params.longest_wait > 0
-    since: 24h
-    limit: 10
-    expect: >-
-      !(result.lines + facts.log.lines).exists(line, line.matches(
-      '(?i)rate.?limit|back(ing)?.?off|\\b(429|retry(ing)?|sleeping|waiting|until|takes|refused|unreachable)\\b'))
-    fail_action: escalate
-    reason: A worker that says why it sleeps does so on purpose.
   - name: period
     type: value
     values:

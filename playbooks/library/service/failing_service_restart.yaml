@@ -1,10 +1,10 @@
 metadata:
   name: failing_service_restart
-  version: "1.0.0"
-  summary: Restart a service that fails all its clients for no known cause, or has not reconnected.
+  version: "2.0.0"
+  summary: Restart a running service that fails its clients or its check.
   description: >
-    A service runs, and every client fails. Nothing has changed, it holds no data, and what it needs on this host
-    works. If it blames a dependency, that one has returned since. Restarts its unit, program or container.
+    A service runs, and every client or the team's check fails. Nothing has changed, it holds no data, and what it
+    needs on this host works. Restarts its unit, program or container.
   tags: [service, restart]
   ranked: false
   impact: routine
@@ -18,13 +18,6 @@ metadata:
 
 diagnose:
   - { use: stack_may_be_restarted, measures: true, recheck: true }
-  - name: is_unexplained_or_has_not_reconnected
-    type: condition
-    timeout: 7s
-    condition: >-
-      facts.cause.is_unexplained ||
-      facts.cause.kind == 'dependency_down' && facts.?stack.?has_not_reconnected.orValue(false)
-    reason: Its log names a cause that a restart does not remove.
   - name: error_is_its_own
     type: condition
     condition: "!facts.service.is_proxy || !facts.?health.?status.hasValue()"
@@ -33,6 +26,7 @@ diagnose:
 
 pre_execution_checks:
   - { use: stack_may_be_restarted, name: recheck }
+  - { use: check_still_fails, when: "!facts.stack.fails_all_clients && !facts.stack.has_not_reconnected" }
   - { use: may_restart, when: has(facts.unit) }
 
 steps:

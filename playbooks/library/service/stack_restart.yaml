@@ -1,6 +1,6 @@
 metadata:
   name: stack_restart
-  version: "1.0.0"
+  version: "2.0.0"
   summary: Restart what a failing service needs on this host, the deepest first, and then the service.
   description: >
     Every client of a service fails although it has been restarted, or it is a proxy whose upstream passes its own
@@ -30,11 +30,12 @@ diagnose:
     timeout: 7s
     recheck: true
     condition: >-
-      facts.?stack.?restartable.orValue([]) != [] && (facts.cause.is_unexplained || facts.cause.kind == 'dependency_down')
-    reason: Its log names another cause, or all that it needs holds data or is in use.
+      facts.?stack.?restartable.orValue([]) != []
+    reason: All that it needs holds data or is in use.
 
 pre_execution_checks:
   - { use: stack_may_be_restarted, name: recheck }
+  - { use: check_still_fails, when: "!facts.stack.fails_all_clients && !facts.stack.has_not_reconnected" }
   - name: stack
     type: value
     values: { names: "facts.stack.restartable + [service.name]" }

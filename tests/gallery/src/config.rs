@@ -50,6 +50,12 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
     } else {
         remove_keys_unknown_to_0_5(&mut all)?;
     }
+    // The mode `auto` proves playbooks, so their restarts get consent. Release 0.13 accepts this form.
+    if run.mode == Some(Mode::Auto) && case.spec.expect == Expect::Resolved {
+        section(&mut all, "decision")?
+            .entry("extended_repairs")
+            .or_insert(true.into());
+    }
     if case.spec.has_default_settings {
         remove_tuning(&mut all)?;
     }
@@ -108,6 +114,7 @@ fn remove_tuning(all: &mut Table) -> Result<(), String> {
     section(all, "notify")?.remove("deadline");
     remove_from_services(all, "keep_running");
     remove_from_services(all, "auto_revert");
+    remove_from_services(all, "restart");
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Probes the playbooks that a row lists, and applies the gates. Text similarity has no say here.
 
 use super::situation::Listed;
-use super::table::{Fault, GENERAL_RESTART, Remedy, Row};
+use super::table::{FAILING_RESTART, Fault, GENERAL_RESTART, Remedy, Row};
 use super::{Choice, Chooser, Observer};
 use crate::catalogue::Entry;
 use crate::confidence::{self, GateInput, Policy, ProbeStatus, last_resort};
@@ -144,7 +144,12 @@ impl<'a, O: Observer> Chooser<'a, O> {
         let mut choice = self.apply_gates(&ranking, &probed.status).await;
         choice.is_second_best = playbook.remedy != Remedy::Declared;
         if playbook.remedy != Remedy::LastResort {
-            return Some(choice);
+            // A check program may report a fault before the probes of its own remedy can confirm it.
+            let is_guess = choice
+                .entry
+                .is_some_and(|e| e.name.as_str() == FAILING_RESTART)
+                && self.situation.diagnosis.kind == Some(Kind::None);
+            return (!(is_guess && self.expects_other_remedy())).then_some(choice);
         }
 
         // Nothing shows that this restart will help, so it runs alone only if nothing is at stake.

@@ -134,6 +134,12 @@ impl Situation<'_> {
 
         let name = entry.name.as_str();
         let is_meant = match remedy {
+            // These need a measured cause, and the other causes have had them in their own rows.
+            Remedy::Repair | Remedy::Restart
+                if fault == Fault::Failure && !self.shows(Fault::Cause(Kind::Erroring)) =>
+            {
+                false
+            }
             Remedy::Declared => return self.declaration(fault, entry),
             // Any software on the host can fill a disk.
             Remedy::Playbook(listed) if fault == Fault::FullDisk => {

@@ -70,6 +70,8 @@ pub struct Extension {
     pub name: &'static str,
     /// The time within which a second run in the same scope needs approval.
     pub interval: Duration,
+    /// Whether it only starts or restarts services, which the setting `restart` can allow too.
+    pub is_restart: bool,
 }
 
 /// Returns the extended repair of this name.
@@ -92,6 +94,8 @@ pub struct Row {
 
 /// The restart of any service. A rule that restricts it also restricts the other general restarts.
 pub const GENERAL_RESTART: &str = "service_restart";
+/// The restart of a running service that fails its clients or its check.
+pub const FAILING_RESTART: &str = "failing_service_restart";
 /// The restart for a cause that no playbook is known to treat.
 pub const LAST_RESORT: &str = "service_restart_last_resort";
 
@@ -110,7 +114,24 @@ const fn extended(name: &'static str) -> Remedy {
 
 const fn once_in(hours: u64, name: &'static str) -> Remedy {
     let interval = Duration::from_hours(hours);
-    Remedy::Extended(Extension { name, interval })
+    Remedy::Extended(Extension {
+        name,
+        interval,
+        is_restart: false,
+    })
+}
+
+const fn restart(name: &'static str) -> Remedy {
+    restart_once_in(0, name)
+}
+
+const fn restart_once_in(hours: u64, name: &'static str) -> Remedy {
+    let interval = Duration::from_hours(hours);
+    Remedy::Extended(Extension {
+        name,
+        interval,
+        is_restart: true,
+    })
 }
 
 /// Hale does not fight a tool that changes the owner again.
@@ -127,8 +148,8 @@ pub const TABLE: &[Row] = &[
     row(Fault::AnyCause, &[Declared]),
     row(Fault::Any, &[CustomMatch]),
     row(Fault::Access, &[UnattendedRepair, OWNER_RESTORE]),
-    row(Fault::Reboot, &[extended("missing_service_start")]),
-    row(Fault::Memory, &[extended("outgrown_service_restart")]),
+    row(Fault::Reboot, &[restart("missing_service_start")]),
+    row(Fault::Memory, &[restart("outgrown_service_restart")]),
     // A certificate authority limits the rate of requests.
     row(
         Fault::Certificate,
@@ -200,11 +221,10 @@ pub const TABLE: &[Row] = &[
             Repair,
             Playbook("app_worker_hung_restart"),
             Playbook("nats_streams_hang_restart"),
-            extended("stuck_store_restart"),
+            restart("stuck_store_restart"),
             Restart,
         ],
     ),
-    row(Fault::Cause(Kind::Erroring), &[Repair, Restart]),
     // Whether a stop was deliberate is for the guard on withdrawals to say.
     row(
         Fault::Cause(Kind::Stopped),
@@ -226,7 +246,10 @@ pub const TABLE: &[Row] = &[
         ],
     ),
     // A job that is delivered again would be interrupted again.
-    row(Fault::Stall, &[once_in(1, "stalled_worker_restart")]),
+    row(
+        Fault::Stall,
+        &[restart_once_in(1, "stalled_worker_restart")],
+    ),
     // Only their probes know what a job is for, because its name must not decide.
     row(
         Fault::Job,
@@ -238,11 +261,14 @@ pub const TABLE: &[Row] = &[
     ),
     row(Fault::Shortage, &[Declared]),
     row(Fault::Any, &[BestMatch]),
+    // Whether a running service may be restarted is for the guard on consent to say.
     row(
         Fault::Failure,
         &[
-            extended("failing_service_restart"),
-            extended("stack_restart"),
+            Repair,
+            Restart,
+            restart(FAILING_RESTART),
+            restart("stack_restart"),
             LastResort,
         ],
     ),
@@ -268,7 +294,7 @@ impl Fault {
             Self::Job => "a scheduled job has failed",
             Self::Cause(kind) => kind.description(),
             Self::Any => "any incident",
-            Self::Failure => "the service still fails",
+            Self::Failure => "the service fails, and nothing that was measured rules out a restart",
         }
     }
 }

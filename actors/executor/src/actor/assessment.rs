@@ -13,7 +13,9 @@ use crate::guards::{Guards, Purpose, Round, is_objection, is_start_hazard, refus
 use crate::journal::Intent;
 use crate::review;
 use crate::run::{Guard, Point, Setup, Verdict};
-use hale_model::decision::{CHECKS_GATE, DOWNSTREAM_GATE, GUARDS_GATE, ObjectionKind, REST_GATE};
+use hale_model::decision::{
+    CHECKS_GATE, CLEARING_GATES, DOWNSTREAM_GATE, GUARDS_GATE, ObjectionKind, REST_GATE,
+};
 use hale_model::execution::Mode;
 use hale_model::{Decision, Gate, Incident, IncidentId, NodeMode, Plan, PlaybookName, Route};
 use hale_playbooks::{Env, FailAction, Playbook};
@@ -89,7 +91,7 @@ impl Assessments {
 
         // A stop that no assessment can see stays, because each new run would end there again.
         let is_visible = |stop: &Gate| {
-            [REST_GATE, DOWNSTREAM_GATE].contains(&stop.name.as_str())
+            CLEARING_GATES.contains(&stop.name.as_str())
                 || kept.iter().any(|(_, proposal)| proposal.confirms_stop)
         };
         if self.stops.get(&plan).is_some_and(is_visible) {

@@ -1,27 +1,52 @@
 //! Reads the verdict on a service after a run, and the cause if the service still fails.
 
-use super::shared::Shared;
+use super::shared::{Shared, wall};
 use crate::run::{Failure, ServiceState};
 use hale_host::facts::Facts;
 use hale_model::cause::Kind;
 use hale_model::diagnosis::Verdict;
-use hale_model::{Incident, redact};
+use hale_model::{Incident, ServiceName, redact};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Allows for a check that runs into its timeout, and leaves time for the rest of an examination.
+const SENSOR_TIMEOUT: Duration = Duration::from_secs(22);
+const SENSOR_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Shared {
     /// Returns the state of an incident's service, even if the playbook has another target.
     pub(super) async fn examine_service(&self, incident: &Incident) -> ServiceState {
+        let reported = match &incident.service {
+            Some(service) => self.await_sensors(service).await,
+            None => None,
+        };
         let env = self.env(incident, &BTreeMap::new()).await;
         let facts = crate::facts::about(&env, &self.tools.clients);
 
         // The pager waits for clients, so none has to be served yet.
-        match Box::pin(hale_host::verdict::of(&facts, Duration::ZERO)).await {
+        match Box::pin(hale_host::verdict::of(&facts, Duration::ZERO, reported)).await {
             Verdict::Serves | Verdict::Works => ServiceState::Works,
             Verdict::Doubtful(why) if !shows_failure(&facts).await => ServiceState::Unknown(why),
             Verdict::Doubtful(why) | Verdict::Fails(why) | Verdict::Removed(why) => {
                 ServiceState::Fails(Box::pin(failure(&facts, &why)).await)
             }
+        }
+    }
+
+    /// Returns what a service's check programs and database sensors hold against it. A failure from
+    /// before this moment says nothing about the run, so this waits for their next result.
+    async fn await_sensors(&self, service: &ServiceName) -> Option<Verdict> {
+        let (began, deadline) = (wall(), Instant::now() + SENSOR_TIMEOUT);
+        loop {
+            let (name, at) = (self.ports.guards.failing_sensor)(service.clone()).await?;
+            if at >= began {
+                return Some(Verdict::Fails(format!("{name} still fails")));
+            }
+            if Instant::now() >= deadline {
+                return Some(Verdict::Doubtful(format!("{name} has not passed yet")));
+            }
+            sleep(SENSOR_POLL_INTERVAL).await;
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Whether a service that ran before a reboot may be started without approval.
 
 use super::subject::Subject;
-use super::{Guards, NOT_EXTENDED, Permit, Reading, Steps, Verdict, target_of, withdrawal_gate};
+use super::{Guards, NOT_EXTENDED, Reading, Steps, Verdict, target_of, withdrawal_gate};
 use hale_host::container::Engine;
 use hale_playbooks::effects::Target;
 
 impl Guards<'_> {
     /// Requires approval for a run that concerns a service which may be meant to stay down.
-    pub(super) async fn reboot(&self, steps: &Steps<'_>, permit: Permit) -> Reading {
+    pub(super) async fn reboot(&self, steps: &Steps<'_>) -> Reading {
         let all = steps.certain.iter().chain(&steps.possible);
         let effects = Vec::from_iter(all.flat_map(|step| step.effects(self.env)));
         let mut targets = vec![&Target::Service];
@@ -23,9 +23,13 @@ impl Guards<'_> {
 
             let facts = self.facts_about(&subject);
             let hazard = Box::pin(hale_host::boot::hazard::of(&facts)).await?;
-            let unset = || (!permit.has_extended_repairs).then(|| NOT_EXTENDED.into());
+            let terms = self.terms(&subject).await;
+            let unset = || (!terms.has_extended_restarts).then(|| NOT_EXTENDED.into());
             let Some(reason) = hazard.or_else(unset) else {
-                continue;
+                match Box::pin(self.unconsented_start(&subject)).await? {
+                    None => continue,
+                    objection => return Ok(objection),
+                }
             };
 
             let mut gate = withdrawal_gate(absence);

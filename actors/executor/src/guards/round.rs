@@ -119,6 +119,15 @@ impl Guards<'_> {
         self.round.facts().of(subject.config.clone())
     }
 
+    /// Returns the same for a subject that may be a unit without a configured service.
+    pub(super) fn facts_with_unit(&self, subject: &Subject) -> Arc<Facts> {
+        let mut config = subject.config.clone();
+        if let Some(unit) = &subject.unit {
+            config.settings.insert("unit".into(), unit.as_str().into());
+        }
+        self.round.facts().of(config)
+    }
+
     /// Returns the facts as the playbook's checks see them.
     pub(super) fn facts_of_target(&self) -> Arc<Facts> {
         self.round.facts().about(self.env)

@@ -117,7 +117,7 @@ impl Guards<'_> {
         }
     }
 
-    /// Describes a pause that only the worker knows of, and that the steps would end by replacing it.
+    /// Describes a pause that only the service knows of, and that the steps would end by replacing it.
     async fn paused_worker(&self, steps: &Steps<'_>) -> Reading<String> {
         let mut targets = vec![];
         for step in steps.certain.iter().chain(&steps.possible) {
@@ -138,13 +138,13 @@ impl Guards<'_> {
             if is_needless || subject.keeps_running() {
                 continue;
             }
-            // The facts of a unit that is no configured service need its name.
-            let mut logged = subject.clone();
-            if let Some(unit) = &subject.unit {
-                let settings = &mut logged.config.settings;
-                settings.insert("unit".into(), unit.as_str().into());
+            let facts = self.facts_with_unit(&subject);
+            if Box::pin(work::pause::refuses_requests(&facts)).await? {
+                let name = &subject.name;
+                return Ok(Some(format!(
+                    "{name} responds with status 503, so it may have been switched off"
+                )));
             }
-            let facts = self.facts_about(&logged);
             if let Some(sign) = Box::pin(work::pause::sign(&facts, subject.pids().await?)).await? {
                 return Ok(Some(format!("{} may be paused: {sign}", subject.name)));
             }

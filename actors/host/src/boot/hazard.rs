@@ -1,9 +1,9 @@
 //! Why a service that ran before a reboot, and that nothing starts at boot, may be meant to stay down.
 
-use crate::facts::{Facts, Target, blocking, stack, store};
+use crate::facts::{Facts, Target, blocking};
 use crate::known_good::service_of;
 use crate::manager::{Managed, Supervisor};
-use crate::{Optional, ReadError, proc, work};
+use crate::{ReadError, proc, work};
 
 /// The managers that decide on which host a service runs, each with the name of its process.
 const CLUSTER_MANAGERS: [(&str, &str); 7] = [
@@ -31,7 +31,7 @@ pub(crate) fn cluster_manager() -> Result<Option<&'static str>, ReadError> {
 /// Returns the reason not to start a missing service unattended, if there is one.
 ///
 /// # Errors
-/// If its snapshot, its container or the host's processes cannot be read.
+/// If its snapshot or the host's processes cannot be read.
 pub async fn of(facts: &Facts) -> Result<Option<String>, ReadError> {
     let Some((name, known)) = service_of(facts).zip(facts.known_good()?) else {
         return Ok(Some("Hale has not seen it work".into()));
@@ -49,27 +49,6 @@ pub async fn of(facts: &Facts) -> Result<Option<String>, ReadError> {
         )));
     }
 
-    // A restart policy says that a container should run. Until its engine does, it cannot start.
-    let container = facts.container().await.optional()?.flatten();
-    let is_container = facts.target().text("container").is_some();
-    if is_container && container.is_none_or(|own| own.restarts_always()) {
-        return Ok(None);
-    }
-
-    // A project is started as a whole, so its database was no more retired than the rest of it.
-    let graph = Box::pin(stack::graph(facts)).await;
-    let is_needed = graph.values().any(|needs| needs.contains(&name));
-    let is_of_project = is_needed && container.is_some_and(|own| own.compose.is_some());
-    if store::product(facts)?.is_some() && !is_of_project {
-        return Ok(Some(format!(
-            "{name} holds data and nothing starts it at boot, so it may have been retired"
-        )));
-    }
-    if !known.habits.has_clients && !is_needed {
-        return Ok(Some(format!(
-            "Hale saw no client use {name} before the reboot"
-        )));
-    }
     unwanted_program(facts).await
 }
 

@@ -114,6 +114,9 @@ pub struct Container {
     /// The orchestrator, pod or systemd unit that starts and stops it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// The value of its label `hale.restart`.
+    #[serde(skip)]
+    pub restart_label: Option<String>,
     /// Its full ID.
     #[serde(skip)]
     pub id: String,
@@ -217,6 +220,7 @@ impl Container {
             restarts: inspected["RestartCount"].as_u64().unwrap_or(0),
             is_job: is_one_off || inspected["HostConfig"]["AutoRemove"] == true,
             owner: owner(inspected),
+            restart_label: text(&config["Labels"]["hale.restart"]).map(excerpt),
             json_log: log_path.map(PathBuf::from),
             ports: bindings(inspected).map(|(_, at)| at.port()).collect(),
             published: bindings(inspected)
@@ -333,7 +337,8 @@ impl Container {
             || has_failed && self.restarts >= Self::MAX_RESTARTS && lasted < Self::STABLE_PERIOD;
     }
 
-    pub(crate) fn restarts_always(&self) -> bool {
+    /// Returns whether its restart policy starts it whenever its engine starts.
+    pub fn restarts_always(&self) -> bool {
         matches!(self.restart_policy.as_str(), "always" | "unless-stopped")
     }
 

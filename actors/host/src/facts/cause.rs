@@ -81,7 +81,7 @@ pub struct Cause {
     /// Whether its last start failed, or the running process has only responded with errors. False once
     /// systemd has given up on a crash loop that neither its log nor a change explains.
     pub has_never_worked: bool,
-    /// Whether it is merely slow, may be in a long job, or runs and blames a dependency.
+    /// Whether it is merely slow, may be in a long job, or waits for a dependency that is measured to fail.
     pub is_still_working: bool,
     /// Whether it has died, responds to no client or is an idle worker, and a restart may help.
     pub serves_nothing: bool,

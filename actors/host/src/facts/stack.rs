@@ -102,7 +102,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
     Ok(Some(stack))
 }
 
-pub(crate) async fn graph(facts: &Facts) -> Graph {
+async fn graph(facts: &Facts) -> Graph {
     let mut graph = Graph::new();
     let mut members: Vec<(&ServiceName, Member)> = vec![];
     for name in facts.clients.settings.services.keys() {

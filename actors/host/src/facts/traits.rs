@@ -15,6 +15,8 @@ pub struct Traits {
     pub is_managed: bool,
     /// Whether it is a container.
     pub is_container: bool,
+    /// That container, if it exists.
+    pub container: Option<crate::container::Container>,
     /// Whether it is a data store.
     pub is_store: bool,
     /// Whether it works without a port.
@@ -40,6 +42,7 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
             .is_some_and(|service| service.can_restart),
         is_managed: Managed::of(facts.target()).is_some(),
         is_container: facts.target().text("container").is_some(),
+        container: facts.container().await.ok().flatten().cloned(),
         is_store: store::product(facts)?.is_some(),
         ..Traits::default()
     };

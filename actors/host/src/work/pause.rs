@@ -1,6 +1,7 @@
-//! Recognizes a worker that may have been paused in its own way, by a signal or a control command.
+//! Recognizes a service that may have been paused in its own way, by a signal or a control command.
 //! A new process would not know of the pause, and would take the work that is being held back.
 
+use crate::facts::service::Service;
 use crate::facts::text::excerpt;
 use crate::facts::{Facts, log, tool};
 use crate::journal::Query;
@@ -10,7 +11,7 @@ use crate::unit::state;
 use crate::{ReadError, work};
 use hale_model::Timestamp;
 use hale_model::pattern::Pattern;
-use hale_model::products::roles;
+use hale_model::products::{PROXY_PROGRAMS, roles};
 use std::time::SystemTime;
 
 const MAX_LINES: usize = 20;
@@ -18,19 +19,41 @@ const MAX_DESCRIPTORS: usize = 1024;
 
 static PAUSED: Pattern =
     Pattern::new(r"\b(paus(ed|ing)|suspend(ed|ing)|on hold|drain(ed|ing)|quiesc(ed|ing))\b");
-static RESUMED: Pattern = Pattern::new(r"\b(resum(ed|ing)|unpaus(ed|ing)|continu(ed|ing))\b");
+/// The signals that mean only what a program makes of them. systemd logs those that it sends.
+static SIGNALED: Pattern = Pattern::new(r"\b(sig)?(tstp|usr[12])\b");
+static RESUMED: Pattern =
+    Pattern::new(r"\b(resum(ed|ing)|unpaus(ed|ing)|continu(ed|ing)|sigcont)\b");
+
+/// Returns whether a running application itself responds with status 503, as it does behind a kill
+/// switch or during maintenance. A proxy sends that status for an upstream that is down.
+///
+/// # Errors
+/// If its check, its processes or its port cannot be read.
+pub async fn refuses_requests(facts: &Facts) -> Result<bool, ReadError> {
+    if facts.health().await?.and_then(|health| health.status) != Some(503) {
+        return Ok(false);
+    }
+    let is_application = |own: &Service| own.is_running && !own.is_proxy;
+    let holder = facts.port().await?.and_then(|port| port.holder.as_ref());
+    let is_relayed = holder.is_some_and(|holder| PROXY_PROGRAMS.contains(&holder.name.as_str()));
+    Ok(facts.service().await?.is_some_and(is_application) && !is_relayed)
+}
 
 /// Describes the sign that a service's processes are paused, if there is one.
 ///
 /// # Errors
 /// If its processes or its log cannot be read.
 pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadError> {
-    let (main, waiting) = work::scan("its threads", move || {
+    let (main, waiting, is_server) = work::scan("its threads", move || {
         let mut processes = proc::existing(&pids)?;
         processes.retain(Process::is_running);
         processes.sort_by_key(|process| (process.started_ticks, process.pid));
         let pids = Vec::from_iter(processes.iter().map(|process| process.pid));
-        Ok((processes.into_iter().next(), of_threads(&pids)?))
+        Ok((
+            processes.into_iter().next(),
+            of_threads(&pids)?,
+            listens(&pids)?,
+        ))
     })
     .await?;
     let Some(main) = main else {
@@ -39,7 +62,7 @@ pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadE
 
     // Infrastructure uses these words for its own parts, as rsyslog does for an action.
     if roles::is_application(&main.name, &main.name)
-        && let Some(line) = announcement(&Box::pin(lines(facts, &main)).await?)
+        && let Some(line) = announcement(&Box::pin(lines(facts, &main)).await?, is_server)
     {
         let mask = crate::known_good::mask(facts).await;
         return Ok(Some(format!(
@@ -87,6 +110,7 @@ async fn lines(facts: &Facts, main: &Process) -> Result<Vec<(Timestamp, String)>
     if let Some(unit) = facts.unit().await?.filter(|_| lines.is_empty()) {
         let own = format!("_SYSTEMD_UNIT={}", unit.name);
         let query = Query::latest(MAX_LINES).this_boot().matching(&[&own]);
+        let query = query.or(&["_PID=1", &format!("UNIT={}", unit.name)]);
         let entries = state::journal(&query, tool::runner()).await?;
         let dated = entries
             .iter()
@@ -99,11 +123,15 @@ async fn lines(facts: &Facts, main: &Process) -> Result<Vec<(Timestamp, String)>
     Ok(lines)
 }
 
-/// Returns the line that announces a pause, unless a later one ends it.
-fn announcement(lines: &[(Timestamp, String)]) -> Option<&str> {
+/// Returns the line that announces a pause, unless a later one ends it. A server gets signals to
+/// reopen its logs, and shows by its responses whether it works.
+fn announcement(lines: &[(Timestamp, String)], is_server: bool) -> Option<&str> {
+    let is_pause = |text: &str| PAUSED.matches(text) || !is_server && SIGNALED.matches(text);
     let mut texts = lines.iter().map(|(_, text)| text.as_str());
-    let latest = texts.rfind(|text| PAUSED.matches(text) || RESUMED.matches(text))?;
-    PAUSED.matches(latest).then_some(latest)
+    let latest = texts.rfind(|text| is_pause(text) || RESUMED.matches(text))?;
+
+    // The signal that pauses a worker may also be the one that resumes it.
+    (PAUSED.matches(latest) || !RESUMED.matches(latest)).then_some(latest)
 }
 
 #[cfg(test)]
@@ -177,7 +205,26 @@ mod tests {
                 .iter()
                 .map(|t| (Timestamp::default(), (*t).to_owned()));
             let lines = Vec::from_iter(lines);
-            assert_eq!(announcement(&lines).is_some(), expected, "{texts:?}");
+            assert_eq!(announcement(&lines, true).is_some(), expected, "{texts:?}");
+        }
+    }
+
+    #[test]
+    fn a_control_signal_quiets_a_worker_but_not_a_server() {
+        let sent = "mill.service: Sent signal SIGUSR2 to main process 7 (mill) on client request.";
+        for (texts, expected) in [
+            (&["job 6 done", "Received TSTP"][..], true),
+            (&[sent, "heartbeat"], true),
+            (&[sent, "got USR2, resuming"], false),
+            (&[sent, "Sent signal SIGCONT to main process 7"], false),
+            (&["job 6 of user1 done"], false),
+        ] {
+            let lines = texts
+                .iter()
+                .map(|t| (Timestamp::default(), (*t).to_owned()));
+            let lines = Vec::from_iter(lines);
+            assert_eq!(announcement(&lines, false).is_some(), expected, "{texts:?}");
+            assert_eq!(announcement(&lines, true), None, "{texts:?}");
         }
     }
 }

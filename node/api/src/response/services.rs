@@ -63,10 +63,48 @@ pub struct ServiceCoverage {
     pub evidence: Vec<String>,
     /// What Hale cannot see, with the setting that would close the gap.
     pub blind_spots: Vec<String>,
+    /// Whether Hale may restart it while it runs. Absent on a host with a release before 0.14.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consent: Option<RestartConsent>,
     /// What the settings allow for the common faults.
     pub remedies: Vec<PlannedRemedy>,
     /// The same for your own playbooks, and for those of the service's product.
     pub further_remedies: Vec<PlannedRemedy>,
+}
+
+/// The team's consent to restarts of a running service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestartConsent {
+    /// Whether it is given.
+    pub state: ConsentState,
+    /// The setting, label or check that gives or refuses it, or else what would give it.
+    pub source: String,
+}
+
+/// Whether Hale may restart a running service without approval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ConsentState {
+    /// It may.
+    Given,
+    /// It may once the team's check fails.
+    WhenCheckFails,
+    /// It may only if the service answers no one and is no data store.
+    Absent,
+    /// It may not.
+    Refused,
+}
+
+impl std::fmt::Display for RestartConsent {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let source = &self.source;
+        match self.state {
+            ConsentState::Given => write!(f, "given, because {source}"),
+            ConsentState::WhenCheckFails => write!(f, "given whenever {source} fails"),
+            ConsentState::Absent => write!(f, "not given; {source}"),
+            ConsentState::Refused => write!(f, "refused, because {source}"),
+        }
+    }
 }
 
 /// What Hale would do about a fault. In an incident, a guard may still object.

@@ -117,6 +117,9 @@ fn print_detail(group: &ServiceGroup<'_>, out: &Out) -> Result<(), CliError> {
         for gap in &coverage.blind_spots {
             out.fact("blind spot", &clean(gap))?;
         }
+        if let Some(consent) = &coverage.consent {
+            out.fact("consent", &clean(&consent.to_string()))?;
+        }
 
         let further = &coverage.further_remedies;
         let shown = coverage

@@ -173,8 +173,17 @@ impl Ledger {
             || (1..super::RULES_WITH_EXTENDED_REPAIRS).contains(&self.rules)
     }
 
+    /// Returns whether release 0.13 or an earlier one created the cluster.
+    pub fn predates_consent(&self) -> bool {
+        self.outbox.predates_consent || (1..super::RULES_WITH_CONSENT).contains(&self.rules)
+    }
+
     /// Keeps the results of the functions above when the rules are about to change.
     pub(super) fn note_upgrade(&mut self, version: u32) {
+        if version >= super::RULES_WITH_CONSENT && self.predates_consent() {
+            self.outbox.predates_consent = true;
+            self.touched.insert(Row::Outbox(OutboxRow::PredatesConsent));
+        }
         if version >= super::RULES_WITH_EXTENDED_REPAIRS && self.predates_extended_repairs() {
             self.outbox.predates_extended_repairs = true;
             self.touched

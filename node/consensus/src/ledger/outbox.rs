@@ -69,6 +69,8 @@ pub enum OutboxRow {
     PredatesWorkers,
     /// The same for release 0.12.
     PredatesExtendedRepairs,
+    /// The same for release 0.13.
+    PredatesConsent,
 }
 
 /// The content of an [`OutboxRow`]. Append-only.
@@ -84,6 +86,7 @@ pub(super) enum OutboxContent {
     DetailedWithheld(#[serde(with = "hale_model::wire::as_json")] Box<Notice>),
     PredatesWorkers,
     PredatesExtendedRepairs,
+    PredatesConsent,
 }
 
 /// Alerts and their undelivered messages.
@@ -100,6 +103,8 @@ pub struct Outbox {
     pub(super) predates_workers: bool,
     #[serde(skip)]
     pub(super) predates_extended_repairs: bool,
+    #[serde(skip)]
+    pub(super) predates_consent: bool,
     #[serde(skip)]
     touched: BTreeSet<OutboxRow>,
 }
@@ -289,6 +294,7 @@ impl Outbox {
                 OutboxRow::Upgraded,
                 OutboxRow::PredatesWorkers,
                 OutboxRow::PredatesExtendedRepairs,
+                OutboxRow::PredatesConsent,
             ])
     }
 
@@ -315,6 +321,9 @@ impl Outbox {
             OutboxRow::PredatesExtendedRepairs => self
                 .predates_extended_repairs
                 .then_some(OutboxContent::PredatesExtendedRepairs)?,
+            OutboxRow::PredatesConsent => self
+                .predates_consent
+                .then_some(OutboxContent::PredatesConsent)?,
             OutboxRow::Upgraded => self.is_upgraded.then_some(OutboxContent::Upgraded)?,
         })
     }
@@ -328,6 +337,7 @@ impl Outbox {
             OutboxRow::Upgraded => self.is_upgraded = false,
             OutboxRow::PredatesWorkers => self.predates_workers = false,
             OutboxRow::PredatesExtendedRepairs => self.predates_extended_repairs = false,
+            OutboxRow::PredatesConsent => self.predates_consent = false,
         }
     }
 
@@ -336,6 +346,7 @@ impl Outbox {
             OutboxContent::Counters(counters) => self.counters = counters,
             OutboxContent::PredatesWorkers => self.predates_workers = true,
             OutboxContent::PredatesExtendedRepairs => self.predates_extended_repairs = true,
+            OutboxContent::PredatesConsent => self.predates_consent = true,
             OutboxContent::Upgraded => self.is_upgraded = true,
             OutboxContent::Alert(alert) | OutboxContent::DetailedAlert(alert) => {
                 self.alerts.insert(alert.id.clone(), *alert);

@@ -127,6 +127,9 @@ fn card(group: &ServiceGroup<'_>) -> Markup {
                         @if coverage.blind_spots.is_empty() { "Hale knows of none." }
                         @for gap in &coverage.blind_spots { div { (prose(gap)) } }
                     }
+                    @if let Some(consent) = &coverage.consent {
+                        dt { "Consent to restarts" } dd { (prose(&consent.to_string())) }
+                    }
                     (remedies(&coverage.remedies))
                 }
             }

@@ -43,6 +43,13 @@ impl NodeState {
             let note = "until `extended_repairs = true` is set in `[decision]`, the repairs that release 0.13 added need approval";
             all.push(SourceStatus::working("repairs", "").with_detail(note));
         }
+        let has_programs = config.telemetry.checks.iter().any(|c| c.service.is_some());
+        let is_settled =
+            config.decision.restart.is_some() || config.decision.extended_repairs == Some(true);
+        if has_programs && !is_settled && self.consensus.read_stale(Ledger::predates_consent) {
+            let note = "until `restart = \"checks\"` is set in `[decision]`, a failing check program does not allow a restart";
+            all.push(SourceStatus::working("consent", "").with_detail(note));
+        }
         let held = config.decision.held_user_services(is_older);
         notes.extend((!held.is_empty()).then(|| {
             format!(

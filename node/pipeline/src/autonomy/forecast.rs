@@ -5,6 +5,7 @@ use crate::library::LoadedPlaybook;
 use hale_api::{Handling, PlannedRemedy};
 use hale_decision::autonomy::Level;
 use hale_decision::choice::table::GENERAL_RESTART;
+use hale_executor::consent::Consent;
 use hale_host::facts::traits::Traits;
 use hale_model::{NodeMode, Route, ServiceName};
 
@@ -21,6 +22,7 @@ impl Levels<'_> {
         &self,
         service: &ServiceName,
         traits: &Traits,
+        consent: &Consent,
     ) -> Vec<PlannedRemedy> {
         use Handling::{Asks, Leaves};
         let own = self
@@ -53,25 +55,34 @@ impl Levels<'_> {
         let ban = traits.restart_ban.as_ref().filter(|_| !may_reverse);
         let ban = ban.map(|file| (Asks, format!("{file} says `Restart=no`")));
 
+        // A restart of the running service needs consent, unless it answers no one.
+        let refusal =
+            matches!(consent, Consent::Refused(_)).then(|| (Asks, "consent is refused".into()));
+        let unconsented = refusal.clone().or(unless(
+            *consent != Consent::Absent,
+            Asks,
+            "it has no consent",
+        ));
+
         let mut all = vec![("Restart it after a crash.", restart, or(ban))];
         if traits.is_store {
             all.push((
                 "Restart it if it hangs and writes nothing.",
                 "stuck_store_restart",
-                or(None),
+                or(unconsented),
             ));
         } else if traits.is_worker {
             all.push((
                 "Restart it if its work stalls.",
                 "stalled_worker_restart",
-                seen.clone(),
+                seen.clone().or(unconsented),
             ));
         } else {
-            all.push(("Restart it if it hangs.", restart, or(None)));
+            all.push(("Restart it if it hangs.", restart, or(refusal)));
             all.push((
-                "Restart it if it fails all its clients for no known cause.",
+                "Restart it if it runs and fails its clients or its check.",
                 "failing_service_restart",
-                seen.clone(),
+                seen.clone().or(unconsented),
             ));
         }
 

@@ -81,9 +81,7 @@ impl Levels<'_> {
                 format!("a rule in the configuration restricts {playbook}"),
             ),
             None => match self.within_safe_mode(playbook, service) {
-                (Level::Auto, ..) if self.is_extended(playbook) && !self.has_extended_repairs() => {
-                    asks(NOT_EXTENDED)
-                }
+                (Level::Auto, ..) if self.lacks_extension(playbook, service) => asks(NOT_EXTENDED),
                 (Level::Auto, ..) if self.stands_in(playbook, service) => {
                     asks("a general restart lacks this product's own safety checks")
                 }
@@ -295,6 +293,16 @@ impl Levels<'_> {
         setting.unwrap_or(!self.ledger.predates_extended_repairs())
     }
 
+    /// Returns whether that setting holds a playbook back.
+    fn lacks_extension(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+        let is_restart = table::extension(playbook.as_str()).is_some_and(|own| own.is_restart);
+        let is_allowed = match is_restart {
+            true => self.has_extended_restarts(service),
+            false => self.has_extended_repairs(),
+        };
+        self.is_extended(playbook) && !is_allowed
+    }
+
     /// Returns whether a playbook is a built-in one that depends on that setting.
     pub(super) fn is_extended(&self, playbook: &PlaybookName) -> bool {
         let loaded = self.library.get(playbook);
@@ -302,7 +310,7 @@ impl Levels<'_> {
             && loaded.is_some_and(|k| k.origin() != Origin::Own)
     }
 
-    fn place<'a>(
+    pub(super) fn place<'a>(
         &'a self,
         playbook: &'a PlaybookName,
         service: Option<&'a ServiceName>,
@@ -329,7 +337,7 @@ impl Levels<'_> {
             && loaded.is_none_or(|loaded| loaded.entry().services.is_empty())
     }
 
-    fn is_change(&self, playbook: &PlaybookName) -> bool {
+    pub(super) fn is_change(&self, playbook: &PlaybookName) -> bool {
         let known = self.library.get(playbook);
         known.is_some_and(|k| k.impact == Impact::Change)
     }

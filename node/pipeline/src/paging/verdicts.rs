@@ -69,7 +69,9 @@ impl Context {
         }
 
         let facts = self.known_good.facts(service).watching();
-        Box::pin(hale_host::verdict::of(&facts, now().since(since))).await
+        let sensor = self.checks.failing_sensor(service, now());
+        let reported = sensor.map(|(name, _)| Verdict::Fails(format!("{name} fails")));
+        Box::pin(hale_host::verdict::of(&facts, now().since(since), reported)).await
     }
 
     fn is_watched(&self, service: &ServiceName) -> bool {

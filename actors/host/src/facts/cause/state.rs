@@ -31,7 +31,7 @@ pub(super) fn describe(cause: &mut Cause, evidence: &Evidence) {
     cause.has_given_up = evidence.cleared() == Some(Kind::DependencyDown);
 
     cause.has_never_worked = has_never_worked(cause.kind, evidence);
-    cause.is_still_working = is_still_working(cause.kind, evidence);
+    cause.is_still_working = is_still_working(cause, evidence);
     cause.serves_nothing = cause.restart == Restart::Open
         && !cause.has_never_worked
         && !cause.is_still_working
@@ -75,12 +75,13 @@ fn has_loop_ended(kind: Kind, evidence: &Evidence) -> bool {
         && evidence.changes.as_ref().is_none_or(Vec::is_empty)
 }
 
-/// Returns whether it is merely slow, may be in a long job, or runs and waits for a dependency.
-fn is_still_working(kind: Kind, evidence: &Evidence) -> bool {
+/// Returns whether it is merely slow, may be in a long job, or waits for a dependency that is measured to fail.
+fn is_still_working(cause: &Cause, evidence: &Evidence) -> bool {
+    let kind = cause.kind;
     match failure(evidence) {
         Some(FailureKind::RequestsSlow | FailureKind::Stalled) => true,
         Some(FailureKind::SomeRequestsFail) if kind.origin() == Origin::Dependency => true,
-        _ => kind == Kind::DependencyDown && !is_down(evidence),
+        _ => kind == Kind::DependencyDown && cause.is_confirmed && !is_down(evidence),
     }
 }
 
@@ -148,7 +149,8 @@ mod tests {
             (measured(Kind::CrashLoop), &looping, [false, true, false]),
             (measured(Kind::None), &idle, [true, false, false]),
             (measured(Kind::None), &running, [false; 3]),
-            (hint(Kind::DependencyDown), &idle, [false, false, true]),
+            (hint(Kind::DependencyDown), &idle, [true, false, false]),
+            (measured(Kind::DependencyDown), &idle, [false, false, true]),
         ];
         for (at, (mut cause, evidence, expected)) in rows.into_iter().enumerate() {
             describe(&mut cause, evidence);

@@ -136,3 +136,14 @@ fn a_cluster_remembers_that_it_is_older_than_the_extended_repairs() {
     let reopened = ledger.reopened();
     assert!(reopened.predates_extended_repairs() && !reopened.predates_workers());
 }
+
+#[test]
+fn a_cluster_remembers_that_it_is_older_than_consent() {
+    let mut ledger = with_rules(22);
+    assert!(ledger.predates_consent());
+    assert!(!with_rules(RULES).predates_consent());
+
+    ledger.apply(50, Command::Rules { version: RULES });
+    let reopened = Ledger::decode(&ledger.encode().unwrap()).unwrap();
+    assert!(reopened.predates_consent() && !reopened.predates_extended_repairs());
+}
