@@ -8,7 +8,7 @@ mod concurrency_check;
 mod condition;
 mod error;
 mod facts;
-mod file;
+pub(crate) mod file;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod http_check;

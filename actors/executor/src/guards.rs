@@ -11,6 +11,7 @@ mod disruption;
 mod downstream;
 mod failing_check;
 mod known_good;
+mod logs;
 pub(crate) mod operator_activity;
 mod reboot;
 mod restore;
@@ -222,6 +223,9 @@ impl<'a> Guards<'a> {
         let began = Instant::now();
         if self.is_unattended() {
             self.downstream(&interrupted).await?;
+        }
+        if is_first && self.is_unattended() {
+            self.logs(&steps).await?;
         }
         for (effect, subject) in &affected {
             Box::pin(self.disruption(effect, subject, is_first)).await?;

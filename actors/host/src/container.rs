@@ -16,6 +16,7 @@ mod tests;
 
 pub use compose::Member;
 pub use definition::Definition;
+pub(crate) use docker::harm_of_cut;
 pub(crate) use image::Image;
 pub(crate) use launcher::named_in;
 pub use launcher::{is_health_check_unit, launched_by_units};

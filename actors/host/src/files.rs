@@ -1,7 +1,8 @@
 //! Read-only inspection of files: what a directory contains, who has a file open, and whether it
-//! must be kept. Every function blocks. None follows a symbolic link inside a directory that it
-//! scans, or changes a file's access time.
+//! must be kept. Every function that is not async blocks. None follows a symbolic link inside a
+//! directory that it scans, or changes a file's access time.
 
+pub mod cutting;
 pub mod holds;
 pub mod log_name;
 pub mod logrotate;

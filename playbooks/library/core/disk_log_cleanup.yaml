@@ -1,6 +1,6 @@
 metadata:
   name: disk_log_cleanup
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Compress rotated logs, and cut oversized logs to their last 4 MiB.
   description: >
     A disk fills up because of log files: a runaway log grows without end, debug logging was left
@@ -98,7 +98,10 @@ steps:
     timeout: 2m
 
 verification:
-  - { name: no_log_is_oversized, type: condition, condition: size(facts.log_files.oversized) == 0 }
+  - name: no_log_is_oversized
+    type: condition
+    condition: size(facts.log_files.oversized) <= steps.?cut_oversized_logs.?left_alone.orValue(0)
+    reason: A log that a process has yet to read is left alone.
   - use: disk_has_room
 
 no_rollback_reason: What was cut from a log is gone. Its end is kept, and the record names the files.

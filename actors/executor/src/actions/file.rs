@@ -4,6 +4,7 @@
 
 mod compress;
 mod listed;
+mod spared;
 pub(super) mod sweep;
 mod walk;
 
@@ -30,6 +31,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use walk::{Found, Walked};
 
+pub(crate) use spared::cuts;
 pub(super) use walk::SYSTEM_DIRS;
 
 /// How many bytes are moved at a time when a file is cut.
@@ -148,7 +150,15 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
             ),
         ));
     }
-    let skipped = walked.skipped;
+
+    // Only a person may accept that a reader of a log is harmed.
+    let (operation, timeout) = (&wanted.operation, attempt.perform.timeout);
+    let spared = match attempt.context.approved {
+        Some(_) => vec![],
+        None => Box::pin(spared::take(&mut walked.files, operation, timeout)).await?,
+    };
+
+    let skipped = walked.skipped + spared.len();
     let done = match wanted.operation {
         FileOperation::Compress => compress_all(walked.files, &stop).await,
         operation => {
@@ -156,10 +166,11 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
             blocking(move || Ok(each(walked.files, &operation, &stop))).await?
         }
     };
-    Ok(note_unapproved(
-        report(done, skipped, stop.is_requested()),
-        allowance.refused,
-    ))
+    let mut result = report(done, skipped, stop.is_requested());
+    if let Some(why) = spared.first() {
+        result.message += &format!("; left {} alone: {why}", spared.len());
+    }
+    Ok(note_unapproved(result, allowance.refused))
 }
 
 /// Returns the real paths of the files that a step would act on, for an approval request.

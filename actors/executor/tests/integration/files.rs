@@ -1,15 +1,17 @@
 //! Tests file and log steps against real files.
 
 use crate::support::*;
+use crate::world::{World, incident, playbook};
 use hale_executor::{ActionResult, ExecutorConfig};
-use hale_model::StepStatus;
+use hale_model::ledger::ApprovalState;
+use hale_model::{Route, StepStatus};
 use hale_playbooks::language::Action;
 use hale_playbooks::steps::file::{FileOperation, FileStep};
 use hale_playbooks::steps::log_check::LogStep;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
@@ -325,7 +327,7 @@ async fn only_lines_written_since_the_run_began_are_counted() {
 fn holder(file: fs::File) -> tokio::process::Child {
     let mut sleep = tokio::process::Command::new("sleep");
     sleep
-        .arg("30")
+        .arg("120")
         .stdout(file)
         .kill_on_drop(true)
         .spawn()
@@ -356,6 +358,58 @@ async fn listed_files_are_exact_and_are_checked_again() {
     );
     let r = done("${['/etc/no-such-file']}", FileOperation::Delete).await;
     assert!(r.message.contains("is protected"), "{r:?}");
+}
+
+#[tokio::test]
+async fn without_approval_a_log_that_a_process_has_yet_to_read_is_left_alone() {
+    let sweep = FileOperation::Sweep {
+        filter: hale_playbooks::Expr::parse("true").unwrap(),
+        skip: None,
+        depth: None,
+    };
+    for (operation, glob) in [
+        (truncate(5, None), "*"),
+        (FileOperation::Delete, "*"),
+        (FileOperation::Compress, "*"),
+        (sweep, "."),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let [unread, read] = ["unread.log", "read.log"].map(|name| dir.path().join(name));
+        let mut holders = vec![];
+        for (path, count) in [(&unread, 5), (&read, 10)] {
+            fs::write(path, "line\nline\n").unwrap();
+            let mut file = fs::File::open(path).unwrap();
+            file.read_exact(&mut vec![0; count]).unwrap();
+            holders.push(holder(file));
+        }
+
+        let path: PathBuf = dir.path().join(glob).components().collect();
+        let mut step = perform(file(path, operation), env());
+        step.timeout = Duration::from_secs(6);
+        let (tools, (_stopper, stop)) = (tools(ExecutorConfig::default()), stop());
+        let r = tools.perform(&context(), step, stop).await;
+        assert_eq!(r.result["paths"], serde_json::json!([read]), "{r:?}");
+        assert_eq!(fs::read(unread).unwrap(), b"line\nline\n");
+    }
+}
+
+#[tokio::test]
+async fn the_cut_of_an_unread_log_needs_approval() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, notes) = (dir.path().join("usage.log"), dir.path().join("notes"));
+    fs::write(&log, "line\nline\n").unwrap();
+    let _shipper = holder(fs::File::open(&log).unwrap());
+    let mut playbook = playbook("trim", &notes);
+    playbook.steps[1] = step("second", file(&log, truncate(5, None)));
+
+    let world = World::with(Default::default(), vec![playbook], Default::default()).await;
+    world.decide(&incident(1), Route::Execute, "trim").await;
+    let request = world.pending_request().await;
+    assert!(request.rationale.contains("yet to read"), "{request:?}");
+    assert_eq!(fs::read(&log).unwrap(), b"line\nline\n");
+
+    world.answer(&request, ApprovalState::Approved);
+    until("the log is cut", || fs::metadata(&log).unwrap().len() <= 5).await;
 }
 
 #[tokio::test]

@@ -2,10 +2,10 @@
 //! for any other connection, even for one that arrives while it shuts down.
 
 use super::state::{network_of, orchestrator, text};
-use super::{Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, State, not_found, now};
+use super::{Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, Reference, State, not_found, now};
 use crate::facts::blocking;
 use crate::proc::{self, net};
-use crate::{Optional, ReadError, path};
+use crate::{Optional, ReadError, files, path};
 use hale_model::sync::lock;
 use serde_json::Value;
 use std::path::Path;
@@ -19,6 +19,10 @@ const TIMEOUT: Duration = Duration::from_secs(6);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The length of the header that precedes each part of a multiplexed log.
 const FRAME_HEADER_BYTES: usize = 8;
+/// From this release on, the daemon remembers a log's size and misses a cut (moby/moby#45728).
+const FIRST_WITH_LOG_SIZE: u32 = 23;
+/// How much is read from the end of a log's file.
+const LOG_END_BYTES: usize = 1 << 20;
 
 /// The daemon's process, and the number and inode of its listening socket.
 static LISTENER: Mutex<Option<(i32, i32, u64)>> = Mutex::new(None);
@@ -172,7 +176,56 @@ pub(super) async fn guests() -> Result<Vec<Container>, ReadError> {
     inspect_each(&ids).await
 }
 
+/// Describes what the daemon could no longer do after the cut of a log that it writes.
+pub(crate) async fn harm_of_cut(log: &str) -> Result<Option<String>, ReadError> {
+    // The daemon may also write a log of its own.
+    let Some(id) = files::name(log).strip_suffix("-json.log") else {
+        return Ok(None);
+    };
+    let about = json(&get("/version").await?)?;
+    let version = text(&about["Version"]).unwrap_or("of this version");
+    if !remembers_log_size(version) {
+        return Ok(None);
+    }
+
+    let reference = Reference {
+        engine: Some(Engine::Docker),
+        name: id.to_owned(),
+    };
+    let name = Box::pin(reference.inspect()).await?.name;
+    Ok(Some(format!(
+        "on Docker {version}, a cut breaks `docker logs --tail` and `--follow` until you run \
+         `docker restart {name}`"
+    )))
+}
+
+/// A version without a number is taken for a recent one.
+fn remembers_log_size(version: &str) -> bool {
+    let major = version.split('.').next().and_then(|it| it.parse().ok());
+    major.is_none_or(|major: u32| major >= FIRST_WITH_LOG_SIZE)
+}
+
+/// Returns the last lines of a large `json-file` log as the API does. This blocks.
+fn end_of_log(file: &Path, max_lines: usize) -> Option<String> {
+    let end = files::read_end(file, LOG_END_BYTES).filter(|it| it.len() == LOG_END_BYTES)?;
+    let line = |record: &[u8]| {
+        let record = json(record).ok()?;
+        let (time, line) = (record["time"].as_str()?, record["log"].as_str()?);
+        Some(format!("{time} {}\n", line.trim_end()))
+    };
+    let newest_first = end.rsplit(|byte| *byte == b'\n').filter_map(line);
+    let lines = Vec::from_iter(newest_first.take(max_lines));
+    Some(lines.into_iter().rev().collect())
+}
+
 pub(super) async fn log(container: &Container, max_lines: usize) -> Result<String, ReadError> {
+    // A large log may have been cut, after which a request for its tail makes the daemon spin.
+    if let Some(file) = container.json_log.clone()
+        && let Some(lines) = blocking(move || end_of_log(&file, max_lines)).await?
+    {
+        return Ok(lines);
+    }
+
     let query = format!("stdout=1&stderr=1&timestamps=1&tail={max_lines}");
     let bytes = get(&format!("/containers/{}/logs?{query}", container.id)).await?;
     Ok(match container.has_terminal {
@@ -192,4 +245,28 @@ pub(super) fn demultiplex(mut bytes: &[u8]) -> String {
         bytes = rest;
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_daemon_before_release_23_notices_a_cut() {
+        let versions = ["20.10.24+dfsg1", "23.0.0", "26.1.5+dfsg1", "dev"];
+        assert_eq!(versions.map(remembers_log_size), [false, true, true, true]);
+    }
+
+    #[test]
+    fn the_end_of_a_large_log_is_read_from_its_file() {
+        let root = tempfile::tempdir().unwrap();
+        let end = |count: usize| {
+            let record = |n| format!("{{\"log\":\"line {n}\\n\",\"time\":\"T\"}}\n");
+            let text = String::from_iter((0..count).map(record)) + "{\"log\":\"hal";
+            let file = files::create(root.path(), "a-json.log", text.as_bytes(), 0);
+            end_of_log(Path::new(&file), 2)
+        };
+        assert_eq!(end(50_000).unwrap(), "T line 49998\nT line 49999\n");
+        assert_eq!(end(10), None);
+    }
 }

@@ -27,7 +27,9 @@ pub struct Handle {
     pub bytes: u64,
     /// Whether the file has no name left.
     pub is_deleted: bool,
-    /// The bytes between the descriptor's position and the end of the file.
+    /// The descriptor's offset in the file.
+    pub position: u64,
+    /// The bytes between that position and the end of the file.
     pub unread_bytes: u64,
     flags: OFlags,
 }
@@ -45,6 +47,7 @@ impl Handle {
             id: (metadata.dev(), metadata.ino()),
             bytes: metadata.blocks().saturating_mul(512),
             is_deleted: metadata.nlink() == 0,
+            position: info.position,
             unread_bytes: metadata.len().saturating_sub(info.position),
             flags: info.flags,
         }))
@@ -58,6 +61,12 @@ impl Handle {
     /// Returns whether the process can read through it.
     pub fn reads(&self) -> bool {
         !self.flags.contains(OFlags::WRONLY)
+    }
+
+    /// Returns whether the position shows how far the process has read. That of a descriptor which
+    /// appends shows its last write instead.
+    pub fn follows(&self) -> bool {
+        self.reads() && !self.flags.intersects(OFlags::APPEND | OFlags::PATH)
     }
 
     /// Returns whether the process reads and writes anywhere in the file, as a database does.

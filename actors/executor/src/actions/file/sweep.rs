@@ -1,7 +1,7 @@
 //! `sweep`: deletes the entries below a directory that satisfy a condition. It keeps no list, so
 //! the directory may have millions of them.
 
-use super::{MAX_REPORTED_PATHS, walk};
+use super::{MAX_REPORTED_PATHS, spared, walk};
 use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::actions::attempt::blocking;
 use crate::actions::targets::{Allowance, Files, file_time, note_unapproved};
@@ -24,9 +24,13 @@ use std::path::{Path, PathBuf};
 pub(in crate::actions) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
     let job = Job::new(attempt.tools, step, attempt.env, &attempt.stop)?;
     let approved = attempt.context.approved_matches(attempt.perform).cloned();
+    let is_approved = attempt.context.approved.is_some();
     blocking(move || {
         let mut allowance = Allowance::new(approved.as_ref());
-        let done = job.sweep(&mut |path, changed_at| allowance.take(path, changed_at))?;
+        let is_unread = spared::unread_logs();
+        let done = job.sweep(&mut |path, changed_at| {
+            (is_approved || !is_unread(path)) && allowance.take(path, changed_at)
+        })?;
         Ok(note_unapproved(done, allowance.refused))
     })
     .await
