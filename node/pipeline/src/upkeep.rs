@@ -31,19 +31,19 @@ async fn renewal(facts: &Facts) -> Result<Option<String>, ReadError> {
     let Some(renewal) = facts.renewal().await? else {
         return Ok(None);
     };
+
+    // Until then, only the notice of the risk is sent.
+    let unloaded = renewal.unloaded.as_ref().filter(|_| renewal.is_reload_due);
     if let Some(hazard) = &renewal.hazard {
-        return Ok(renewal
-            .unloaded
-            .as_ref()
-            .map(|_| format!("has an outdated certificate in use, but {hazard}")));
+        return Ok(unloaded.map(|_| format!("has an outdated certificate in use, but {hazard}")));
     }
-    Ok(match (&renewal.unloaded, &renewal.expiring) {
+    Ok(match (unloaded, &renewal.expiring) {
         (Some(file), _) if renewal.can_reload => Some(format!(
             "has an outdated certificate in use, although {file} was renewed"
         )),
-        (_, Some(file)) if renewal.job.is_some() => {
-            Some(format!("has a certificate that expires soon: {file}"))
-        }
+        (_, Some(file)) if renewal.is_job_due => Some(format!(
+            "has a certificate that expires before its next renewal: {file}"
+        )),
         _ => None,
     })
 }

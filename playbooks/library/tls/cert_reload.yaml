@@ -1,6 +1,6 @@
 metadata:
   name: cert_reload
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Reload a server to serve its renewed TLS certificate, or restart it if the old one has expired.
   description: >
     A server still shows its old TLS certificate, which has expired or soon will, although a renewed one is on disk
@@ -56,7 +56,7 @@ parameters:
   starttls: { type: text_list, description: "`[-starttls, PROTOCOL]`. By default the service's.", default: [] }
   min_days:
     type: integer
-    description: The days for which the certificate on disk must still be valid.
+    description: The days that the certificate on disk must have left, and that the served one must not.
     from: service.certificate_min_days
     default: 14
     min: 1
@@ -119,9 +119,17 @@ pre_execution_checks:
     reason: Without a reload, Hale restarts only an application whose certificate has expired. Set `reload_command`.
 
 steps:
+  - name: replace_valid_certificate
+    type: service
+    when: facts.certificate.days_left >= params.min_days
+    impact: change
+    operation: reload
+    reason: The served certificate has time left, so the new one may be staged for a later day.
   - name: reload
     type: service
-    when: has(service.reload_command) || facts.?unit.?can_reload.orValue(false)
+    when: >-
+      (has(service.reload_command) || facts.?unit.?can_reload.orValue(false)) &&
+      facts.certificate.days_left < params.min_days
     operation: reload
   - name: restart
     type: service

@@ -1,10 +1,10 @@
 metadata:
   name: certificate_job_run
-  version: "1.0.0"
-  summary: Run the host's renewal job for a certificate that expires soon.
+  version: "1.1.0"
+  summary: Run a certificate's renewal job, because its timer comes too late.
   description: >
-    A certificate in a service's settings is about to expire, and the host has a job with an active timer that
-    renews it. Runs that job ahead of its schedule, at most once a day. `certificate_reload` follows if it is needed.
+    A certificate in a service's settings is about to expire, before the timer of the job that renews it is due.
+    Runs that job ahead of its schedule, at most once a day. `certificate_reload` follows if it is needed.
   tags: [tls, certificate, renewal]
   ranked: false
   impact: routine
@@ -22,14 +22,14 @@ diagnose:
     measures: true
     timeout: 7s
     condition: >-
-      has(facts.renewal) && has(facts.renewal.job) && !has(facts.renewal.hazard)
-    reason: No certificate expires soon, no idle job renews it, or a reload would do more.
+      has(facts.renewal) && facts.renewal.is_job_due && !has(facts.renewal.hazard)
+    reason: No certificate expires before the timer of an idle job that renews it, or a reload would do more.
 
 pre_execution_checks:
   - name: is_still_due
     type: condition
     condition: >-
-      has(facts.renewal) && has(facts.renewal.job) && !has(facts.renewal.hazard)
+      has(facts.renewal) && facts.renewal.is_job_due && !has(facts.renewal.hazard)
     reason: The job has run meanwhile.
   - { name: job, type: value, values: { unit: facts.renewal.job, file: facts.renewal.expiring } }
 

@@ -1,10 +1,10 @@
 metadata:
   name: certificate_reload
-  version: "1.0.0"
-  summary: Reload a service that presents an older certificate than the file in its settings.
+  version: "1.1.0"
+  summary: Reload a service whose certificate is about to expire, although its file was renewed.
   description: >
-    A certificate was renewed, and the service still presents the previous one. The new one has its key, the same
-    names and a trusted issuer, and no other change waits for a reload. Reloads the service.
+    A certificate was renewed, and the service still presents the previous one, which is about to expire. The new one
+    has its key, the same names and a trusted issuer, and no other change waits for a reload. Reloads the service.
   tags: [tls, certificate, reload]
   ranked: false
   impact: routine
@@ -22,14 +22,14 @@ diagnose:
     measures: true
     timeout: 7s
     condition: >-
-      has(facts.renewal) && has(facts.renewal.unloaded) && facts.renewal.can_reload && !has(facts.renewal.hazard)
-    reason: It presents its file, has no reload, or a reload would do more.
+      has(facts.renewal) && facts.renewal.is_reload_due && facts.renewal.can_reload && !has(facts.renewal.hazard)
+    reason: It presents its file or one with time left, has no reload, or a reload would do more.
 
 pre_execution_checks:
   - name: is_still_outdated
     type: condition
     condition: >-
-      has(facts.renewal) && has(facts.renewal.unloaded) && facts.renewal.can_reload && !has(facts.renewal.hazard)
+      has(facts.renewal) && facts.renewal.is_reload_due && facts.renewal.can_reload && !has(facts.renewal.hazard)
     reason: It was reloaded or edited meanwhile.
 
 steps:

@@ -1,31 +1,26 @@
 //! `facts.renewal`: what the certificates in a service's settings need.
 
+mod commands;
+mod tie;
+mod timers;
+
 use super::text::excerpt;
-use super::{Facts, Read, blocking, certificate, unit};
+use super::{Facts, Read, blocking, certificate};
+use crate::ReadError;
 use crate::known_good::risks::certificates::{self, Configured};
 use crate::known_good::{self, risks};
-use crate::{Properties, ReadError, path, systemd};
+use hale_model::Timestamp;
 use hale_model::change::{Part, State};
-use hale_model::pattern::Pattern;
+use hale_model::human::span;
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+use timers::Job;
 
 /// The most new files for which the service is asked what it presents.
 const MAX_HANDSHAKES: usize = 8;
-const MAX_SCRIPT_BYTES: usize = 64 << 10;
-
-/// The ACME clients, which renew whatever is due.
-static CLIENT: Pattern = Pattern::new(
-    r"\b(certbot|lego|acme\.sh|dehydrated)\b.* (renew|--cron|-c)\b|\bcertbot\.renew\b",
-);
-/// The program of a job that says so itself, as `systemctl show` prints it.
-static PROGRAM: Pattern = Pattern::new(
-    r"^\{ path=\S*/[^/ ]*((acme|cert|tls|ssl)[^/ ]*renew|renew[^/ ]*(acme|cert|tls|ssl))[^/ ]* ",
-);
-/// The commands that obtain one certificate.
-static ISSUER: Pattern = Pattern::new(
-    r"\b(openssl (req|ca|x509 .*-req)|step ca (renew|certificate)|vault write|cfssl gencert|certbot|uacme|acme[-_]tiny|getssl)\b",
-);
+/// The time that a job and its reload may take.
+const JOB_DURATION: Duration = Duration::from_mins(10);
 
 /// The certificates that the service's settings name together with their keys. Absent if there is none.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -34,12 +29,18 @@ pub struct Renewal {
     /// A file whose certificate lasts longer than the one that the service presents for its names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unloaded: Option<String>,
+    /// Whether the presented one is about to expire: it is in its last 7 days and the last quarter
+    /// of its life, or in its last hour. Until then, the file may be staged for a later day.
+    pub is_reload_due: bool,
     /// A file whose certificate is in the last quarter of its life, and in its last 14 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expiring: Option<String>,
-    /// The only job that renews it, if its timer is active and it neither runs nor has failed.
+    /// The only job that is [tied](repairs.md#certificates) to that file, if its timer is active
+    /// and it neither runs nor has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
+    /// Whether that file is about to expire, and the job's timer comes too late for it.
+    pub is_job_due: bool,
     /// Whether the service has a reload.
     pub can_reload: bool,
     /// Why a reload, also one by that job, would do more than to load a good certificate.
@@ -54,15 +55,25 @@ pub(super) async fn read(facts: &Facts) -> Read<Renewal> {
         return Ok(None);
     }
 
+    let now = super::log::timestamp(SystemTime::now());
     let mut renewal = Renewal::default();
+    let mut staged = None;
     for file in all.iter().filter(|file| file.is_new).take(MAX_HANDSHAKES) {
-        Box::pin(renewal.compare(facts, file, &all)).await?;
-    }
-    if let Some(file) = all.iter().find(|file| file.expires_soon) {
-        renewal.expiring = Some(file.paths[0].display().to_string());
-        renewal.job = Box::pin(job(file.paths.clone())).await?;
+        let found = Box::pin(renewal.compare(facts, file, &all, now)).await?;
+        staged = staged.or(found);
     }
 
+    let mut expiring = Vec::from_iter(all.into_iter().filter(|file| file.expires_soon));
+    expiring.sort_by_key(|file| file.leaf.not_after);
+    if !expiring.is_empty() {
+        let jobs = Box::pin(timers::jobs(now)).await?;
+        renewal = blocking(move || renewal.with_job(&expiring, &jobs, now)).await?;
+    }
+
+    // A reload for one certificate loads all of them.
+    if renewal.is_reload_due || renewal.is_job_due {
+        renewal.hazard = renewal.hazard.or(staged);
+    }
     renewal.can_reload = facts.target().settings.contains_key("reload_command")
         || facts.unit().await?.is_some_and(|unit| unit.can_reload);
     if renewal.hazard.is_none() && (renewal.unloaded.is_some() || renewal.job.is_some()) {
@@ -72,13 +83,15 @@ pub(super) async fn read(facts: &Facts) -> Read<Renewal> {
 }
 
 impl Renewal {
-    /// Asks the service whether it has loaded a file, which some do by themselves.
+    /// Asks the service whether it has loaded a file, which some do by themselves. Describes a
+    /// file that may be staged, because the certificate in use has time left.
     async fn compare(
         &mut self,
         facts: &Facts,
         file: &Configured,
         all: &[Configured],
-    ) -> Result<(), ReadError> {
+        now: Timestamp,
+    ) -> Result<Option<String>, ReadError> {
         let name = file
             .leaf
             .names
@@ -87,12 +100,14 @@ impl Renewal {
         let mut presented = certificate::presented(facts, &name).await?.into_iter();
         let is_on_disk = |der: &[u8]| all.iter().any(|other| other.leaf.der == der);
         let Some(old) = presented.find(|one| !is_on_disk(&one.der)) else {
-            return Ok(());
+            return Ok(None);
         };
 
         let path = file.paths[0].clone();
         let shown = path.display().to_string();
         let is_later = file.leaf.not_after > old.not_after;
+        let is_due = certificates::is_due(old.not_before, old.not_after, now);
+        let left = span(old.not_after.since(now));
         let compared = blocking(move || certificate::compare(&path, &old)).await?;
         let is_as_good = compared.is_some_and(|new| {
             new.is_trusted && new.missing_names.is_empty() && new.days_left >= 0
@@ -102,11 +117,49 @@ impl Renewal {
                 "{shown} is not valid now, lacks a name or has an untrusted issuer"
             ));
         }
-        if is_later {
-            self.unloaded = Some(shown);
+
+        if is_later && !self.is_reload_due {
+            self.unloaded = Some(shown.clone());
+            self.is_reload_due = is_due;
         }
-        Ok(())
+        Ok((!is_due).then(|| {
+            format!("a reload would also load {shown}, although the one in use has {left} left")
+        }))
     }
+
+    /// Adds the first file whose job is due, or else the first file. This blocks.
+    fn with_job(mut self, expiring: &[Configured], jobs: &[Job], now: Timestamp) -> Self {
+        let commands = Vec::from_iter(jobs.iter().map(|job| commands::of(&job.definition)));
+        for file in expiring {
+            let all = jobs.iter().zip(&commands);
+            let tied = all.filter_map(|(job, text)| tie::renews(text, file).then_some(job));
+            let job = match Vec::from_iter(tied)[..] {
+                [only] if only.is_idle => Some(only),
+                _ => None,
+            };
+
+            let (from, until) = (file.leaf.not_before, file.leaf.not_after);
+            let is_due = job.is_some_and(|job| is_job_due(from, until, job.next_run, now));
+            if self.expiring.is_none() || is_due && !self.is_job_due {
+                self.expiring = Some(file.paths[0].display().to_string());
+                self.job = job.map(|job| job.unit.clone());
+                self.is_job_due = is_due;
+            }
+        }
+        self
+    }
+}
+
+/// Returns whether a job must run ahead of its timer. Its hour may have been chosen because it
+/// interrupts the service.
+fn is_job_due(
+    from: Timestamp,
+    until: Timestamp,
+    next_run: Option<Timestamp>,
+    now: Timestamp,
+) -> bool {
+    let is_too_late = next_run.is_none_or(|at| at.plus(JOB_DURATION) >= until);
+    is_too_late && certificates::is_due(from, until, now)
 }
 
 async fn hazard_of_reload(facts: &Facts) -> Result<Option<String>, ReadError> {
@@ -127,86 +180,23 @@ async fn hazard_of_reload(facts: &Facts) -> Result<Option<String>, ReadError> {
     Ok(blocker.map(|risk| risk.problem))
 }
 
-/// Finds the job by what it runs, because its name must not decide.
-async fn job(paths: Vec<PathBuf>) -> Result<Option<String>, ReadError> {
-    if !systemd::is_booted() {
-        return Ok(None);
-    }
-    let shown = super::Tool::SystemctlShow
-        .run(&["--property=Id,ActiveState,Triggers", "--", "*.timer"])
-        .await?;
-    let timers = Properties::parse_all(&shown.checked()?.stdout);
-    let active = timers
-        .iter()
-        .filter(|timer| timer.get("ActiveState") == "active");
-    let names = Vec::from_iter(active.map(|timer| timer.get("Triggers")));
-    let mut jobs = unit::show(&names, "Id,ActiveState,ExecStart").await?;
-
-    blocking(move || {
-        jobs.retain(|job| renews(&commands(job), &paths));
-        match &jobs[..] {
-            [only] if only.get("ActiveState") == "inactive" => Some(only.id().to_owned()),
-            _ => None,
-        }
-    })
-    .await
-}
-
-/// Returns a job's command lines, and the text of the scripts that they name. This blocks.
-fn commands(job: &Properties) -> String {
-    let lines = Vec::from_iter(job.all("ExecStart")).join("\n");
-    let files = lines
-        .split([' ', '='])
-        .filter(|word| word.starts_with('/') && path::is_file(word));
-    let scripts = files.filter_map(|file| crate::files::read_at(file, 0, MAX_SCRIPT_BYTES));
-    let texts = scripts.filter(|bytes| bytes.starts_with(b"#!"));
-    texts.fold(lines.clone(), |all, text| {
-        format!("{all}\n{}", String::from_utf8_lossy(&text))
-    })
-}
-
-/// Returns whether commands renew a certificate. A backup names its file too, but obtains none.
-fn renews(commands: &str, paths: &[PathBuf]) -> bool {
-    let lines = || {
-        commands
-            .lines()
-            .filter(|line| !line.trim_start().starts_with('#'))
-    };
-    let directories = paths.iter().filter_map(|path| path.parent()?.to_str());
-    let is_named = directories
-        .into_iter()
-        .any(|directory| lines().any(|line| line.contains(directory)));
-    lines().any(|line| {
-        CLIENT.matches(line) || PROGRAM.matches(line) || is_named && ISSUER.matches(line)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_job_that_only_copies_or_inspects_a_certificate_does_not_renew_it() {
-        for (commands, expected) in [
-            ("/usr/bin/certbot -q renew", true),
-            ("{ path=/opt/bin/renew-certs.sh ; argv[]=", true),
-            ("{ path=/opt/certs/renew-subscriptions ; argv[]=", false),
-            (
-                "cd /etc/shop/tls\nopenssl x509 -in a.csr -req -out a.pem",
-                true,
-            ),
-            ("openssl req -x509 -out /etc/mail/a.pem", false),
-            ("openssl x509 -checkend 9 -in /etc/shop/tls/a.pem", false),
-            (
-                "# after certbot renew\ntar c /etc/shop/tls | ssh vault",
-                false,
-            ),
+    fn a_job_runs_early_only_if_its_timer_would_let_the_certificate_expire() {
+        let hour = |n: i64| Timestamp::from_secs(n * 3600);
+        for (left, timer, expected) in [
+            (48, Some(12), false),
+            (48, Some(47), false),
+            (48, Some(48), true),
+            (48, None, true),
+            (-1, Some(1), true),
+            (240, Some(700), false),
         ] {
-            assert_eq!(
-                renews(commands, &["/etc/shop/tls/a.pem".into()]),
-                expected,
-                "{commands}"
-            );
+            let found = is_job_due(hour(left - 2160), hour(left), timer.map(hour), hour(0));
+            assert_eq!(found, expected, "{left} h left, timer in {timer:?} h");
         }
     }
 }

@@ -20,6 +20,8 @@ pub enum Tool {
     RabbitmqQueues,
     /// `systemctl show`
     SystemctlShow,
+    /// `systemctl show`, with dates in UTC
+    SystemctlShowInUtc,
     /// `dpkg-query --search`
     DpkgSearch,
     /// `dpkg-query --show`
@@ -53,6 +55,7 @@ impl Tool {
                 include_str!("rabbitmq_queues.erl"),
             ],
             Self::SystemctlShow => &["systemctl", "show"],
+            Self::SystemctlShowInUtc => &["env", "TZ=UTC", "systemctl", "show"],
             Self::DpkgSearch => &["dpkg-query", "--search"],
             Self::DpkgShow => &["dpkg-query", "--show"],
             Self::DpkgCompare => &["dpkg", "--compare-versions"],

@@ -142,6 +142,10 @@ pub(crate) fn seconds_in(span: &str) -> f64 {
             ("s", 1.0),
             ("min", 60.0),
             ("h", 3600.0),
+            ("d", 86_400.0),
+            ("w", 604_800.0),
+            ("month", 2_629_800.0),
+            ("y", 31_557_600.0),
         ];
         let scale = scales.iter().find(|(name, _)| *name == unit);
         Some(scale.map_or(f64::INFINITY, |(_, scale)| {

@@ -11,6 +11,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(86_400);
+/// An expiry within this time is imminent.
+const IMMINENT: Duration = Duration::from_hours(7 * 24);
+/// The node examines a service only twice in this time, so it must not wait for longer.
+const LAST_CHANCE: Duration = Duration::from_hours(1);
 /// A longer list is a store of authorities, some of which have always expired.
 const MAX_CHAIN: usize = 5;
 
@@ -204,7 +208,7 @@ fn expiry(path: &Path, subject: &str, certificate: &X509, remedy: &str) -> Optio
         false => format!("{subject}expires in {}, at {}", span(left), utc(until)),
     };
     Some(Risk {
-        is_imminent: left < 7 * DAY,
+        is_imminent: left < IMMINENT,
         ..Risk::new(Kind::Expiry, path.display(), &predicate, remedy)
     })
 }
@@ -212,6 +216,12 @@ fn expiry(path: &Path, subject: &str, certificate: &X509, remedy: &str) -> Optio
 /// Returns the time left if it is short. ACME clients renew when a third of the lifetime remains.
 fn time_left(from: Timestamp, until: Timestamp, now: Timestamp) -> Option<Duration> {
     Some(until.since(now)).filter(|left| *left <= (until.since(from) / 4).min(14 * DAY))
+}
+
+/// Returns whether a certificate ends so soon that Hale no longer leaves it to its owner.
+pub(crate) fn is_due(from: Timestamp, until: Timestamp, now: Timestamp) -> bool {
+    let is_imminent = time_left(from, until, now).is_some_and(|left| left < IMMINENT);
+    is_imminent || until.since(now) <= LAST_CHANCE
 }
 
 #[cfg(test)]
@@ -246,6 +256,23 @@ mod tests {
             let mut pems = Pems::default();
             pems.add(Path::new("/etc/shop/chain.pem"), text.as_bytes());
             assert_eq!(pems.expiring().len(), count, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_is_due_only_shortly_before_its_end() {
+        let hour = |n: i64| Timestamp::from_secs(n * 3600);
+        for (lifetime, left, expected) in [
+            (2160, 1080, false),
+            (2160, 240, false),
+            (2160, 167, true),
+            (2160, -5, true),
+            (144, 48, false),
+            (144, 24, true),
+            (2, 1, true),
+        ] {
+            let found = is_due(hour(0), hour(lifetime), hour(lifetime - left));
+            assert_eq!(found, expected, "{left} h of {lifetime}");
         }
     }
 
