@@ -27,9 +27,27 @@ pub fn cpu() -> Result<KernelStats, ReadError> {
     KernelStats::current().map_err(|e| ReadError::procfs("/proc/stat", e))
 }
 
-/// Reads the use of memory and swap, in bytes.
+/// Reads the use of memory and swap, in bytes. What ZFS's cache would give back counts as available.
 pub fn memory() -> Result<Meminfo, ReadError> {
-    file::parsed("/proc/meminfo")
+    let mut memory: Meminfo = file::parsed("/proc/meminfo")?;
+
+    // `MemAvailable` omits that cache (openzfs/zfs#10255).
+    let statistics = file::text("/proc/spl/kstat/zfs/arcstats").unwrap_or_default();
+    let cache = reclaimable_arc_bytes(&statistics).unwrap_or(0);
+    if let Some(available) = &mut memory.mem_available {
+        *available = available.saturating_add(cache).min(memory.mem_total);
+    }
+    Ok(memory)
+}
+
+/// Returns by how much ZFS's cache exceeds its minimum. A line has a name, a type and a value.
+fn reclaimable_arc_bytes(statistics: &str) -> Option<u64> {
+    let value = |name: &str| {
+        let mut rows = statistics.lines().map(str::split_ascii_whitespace);
+        let row = rows.find(|row| row.clone().next() == Some(name))?;
+        row.last()?.parse::<u64>().ok()
+    };
+    Some(value("size")?.saturating_sub(value("c_min")?))
 }
 
 /// Reads the load averages.
@@ -105,6 +123,21 @@ pub fn boot_id() -> Result<String, ReadError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cache_of_zfs_is_reclaimable_down_to_its_minimum() {
+        let with_size = |size: &str| {
+            reclaimable_arc_bytes(&format!(
+                "9 1 0x01 147 39984 5 7\nname type data\nc 4 900\nc_min    4    100\n\
+                 data_size 4 70\nsize    4    {size}\nsize_of_l2 4 5\n"
+            ))
+        };
+        assert_eq!(
+            ["800", "60", "?"].map(with_size),
+            [Some(700), Some(0), None]
+        );
+        assert_eq!(reclaimable_arc_bytes(""), None);
+    }
 
     #[test]
     fn a_timeout_grows_with_the_threads_per_processor_up_to_a_limit() {
