@@ -25,12 +25,12 @@ def unpack(release: Path, directory: Path) -> None:
             tar.extractall(directory)
 
 
+def version(release: Path) -> list[int]:
+    return [int(part) for part in release.name.split(".")]
+
+
 def earlier_playbooks(release: Path) -> set[bytes]:
     """Returns the text of each playbook of the releases before this one."""
-
-    def version(directory: Path) -> list[int]:
-        return [int(part) for part in directory.name.split(".")]
-
     texts = set()
     for archive in release.parent.glob("*/library.tar.xz"):
         if version(archive.parent) < version(release):

@@ -9,6 +9,13 @@ from hale import Node
 MIN_BASELINE_AGE = 50
 
 
+def ask_about_recurrences(node: Node) -> None:
+    """Configures a node to request approval for a recurring fault, which can then be denied."""
+    path = node.hale.directory / node.config
+    section = "[decision]\n"
+    path.write_text(path.read_text().replace(section, f"{section}extended_repairs = false\n"))
+
+
 def populate(nodes: list[Node], service: shop.Shop) -> None:
     first, second, third = nodes
     wait_for("a baseline", lambda: state.baseline(first)["age_seconds"] >= MIN_BASELINE_AGE)

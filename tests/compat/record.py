@@ -11,9 +11,11 @@ import sys
 from pathlib import Path
 
 import cluster
+import deploys
 import depots
 import fixtures
 import kiosk
+import parcel
 import sandbox
 import shop
 import snapshot
@@ -22,7 +24,7 @@ import stock
 import surface
 from checks import require
 from hale import Hale
-from populate import populate
+from populate import ask_about_recurrences, populate
 from surface import commands, config, metrics, playbooks, responses, schemas
 
 HERE = Path(__file__).resolve().parent
@@ -58,6 +60,7 @@ def record_data(
     (hale.directory / "playbooks").mkdir()
     shutil.copy(INPUTS / f"{shop.PLAYBOOK}.yaml", hale.directory / "playbooks")
     nodes = kiosk.nodes(hale, builtins)
+    ask_about_recurrences(nodes[0])
     cluster.form(nodes)
     tokens = stock.set_up(nodes[0])
     populate(nodes, service)
@@ -73,9 +76,11 @@ def record_data(
     nodes[0].cli("backup", "backup")
     cluster.stop(nodes)
     recorded["depots"] = depots.record(hale, builtins)
+    recorded["deploys"] = deploys.record(hale, builtins)
     (release / "state.json").write_text(json.dumps(recorded, indent=2, sort_keys=True) + "\n")
     fixtures.pack(release, "cluster", hale.directory, [*cluster.HOSTS, "playbooks"])
     fixtures.pack(release, "depots", hale.directory, [depots.HOST])
+    fixtures.pack(release, "deploys", hale.directory, [deploys.HOST])
     fixtures.pack(release, "export", hale.directory, ["export.jsonl"])
     fixtures.pack(release, "backup", hale.directory, ["backup"])
     return recorded
@@ -114,6 +119,7 @@ def main() -> None:
     release.mkdir()
     services = shop.Shop(), shop.Shop(stock.PORT)
     kiosk.start()
+    parcel.set_up()
     hale = Hale(binary, scratch / "static")
     builtins = record_static_surface(hale, release)
     recorded = record_data(Hale(binary, scratch / "data"), release, builtins, *services)

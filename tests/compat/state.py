@@ -86,16 +86,17 @@ def read(node: Node) -> dict:
 
 def check(nodes: list[Node], name: str, recorded: dict) -> None:
     for node in nodes:
-        actual = _without_additions(READERS[name](node), recorded[name])
+        actual = without_additions(READERS[name](node), recorded[name])
         require_equal(f"{name} on {node.name}", actual, recorded[name])
 
 
-def _without_additions(actual, recorded):
+def without_additions(actual: object, recorded: object) -> object:
+    """Returns a value without the fields that the recorded one lacks."""
     if isinstance(actual, dict) and isinstance(recorded, dict):
         shared = recorded.keys() & actual.keys()
-        return {key: _without_additions(actual[key], recorded[key]) for key in sorted(shared)}
+        return {key: without_additions(actual[key], recorded[key]) for key in sorted(shared)}
     if isinstance(actual, list) and isinstance(recorded, list) and len(actual) == len(recorded):
-        return list(map(_without_additions, actual, recorded))
+        return list(map(without_additions, actual, recorded))
     return actual
 
 
