@@ -251,6 +251,7 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
     "host/src/health/answers/store.rs",
+    "host/src/known_good/store/archives.rs",
     "host/src/known_good/store/disk.rs",
     "host/src/known_good/store/objects.rs",
     "executor/src/actions/kept.rs",

@@ -11,6 +11,7 @@ pub(crate) mod diff;
 pub(crate) mod fuzz;
 mod layout;
 mod mask;
+mod packages;
 mod places;
 mod profile;
 mod recorder;
@@ -33,8 +34,9 @@ mod versions;
 mod volumes;
 mod watch;
 
-pub(crate) use layout::{is_code, is_key, is_settings, is_shared};
+pub(crate) use layout::{is_code, is_key, is_packaged, is_settings, is_shared, purpose};
 pub use mask::Mask;
+pub use packages::{Package, PackageKeeper, apt};
 pub use profile::{Peers, Profile, Profiler};
 pub use recorder::{Recorder, Verdict};
 pub use revert::{Goal, Revert};

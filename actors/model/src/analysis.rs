@@ -61,7 +61,11 @@ impl Analysis {
     /// Orders changes by relevance, so that the limits cut the least relevant.
     fn of_changes(changes: &[Change]) -> Self {
         let mut ordered = Vec::from_iter(changes);
-        ordered.sort_by_key(|change| (change.relevance(), Reverse(change.at)));
+        ordered.sort_by_key(|change| {
+            // A fault may follow from Hale's own restore, so that comes right after the causes.
+            let is_minor = change.evidence.is_none() && change.rejected_at.is_none();
+            (is_minor, change.relevance(), Reverse(change.at))
+        });
         let mut room = MAX_DIFF_BYTES;
         let bounded = |change: &Change| {
             let diff = change.diff.as_deref().map(|diff| shorten_diff(diff, room));
@@ -150,7 +154,10 @@ impl Change {
     /// Describes the change with its time and relevance.
     pub fn headline(&self) -> String {
         let (at, label) = (utc(self.at), self.relevance().label());
-        format!("{} ({at}; {label})", self.summary)
+        match self.rejected_at {
+            Some(_) if self.state == State::Good => format!("{} ({at})", self.summary),
+            _ => format!("{} ({at}; {label})", self.summary),
+        }
     }
 
     /// Returns the lines of the diff, without a header that would repeat the path.

@@ -137,6 +137,10 @@ impl Briefing {
                 "This change is not in force: {subject}. With it, {}",
                 briefing.headline
             );
+            let mut tied = incident.changes.iter().filter(|c| c.evidence.is_some());
+            if tied.any(|change| change.subject == crate::change::PACKAGE) {
+                briefing.action += &format!("; {}", crate::change::pin_note());
+            }
             let command = crate::change::reapply_command(&incident.host, service);
             briefing.next = vec![
                 NextStep::new(command, "brings the rejected version back"),

@@ -5,6 +5,13 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The subject of the change that an upgrade of a package makes.
+pub const PACKAGE: &str = "package";
+/// The same for a container's image.
+pub const IMAGE: &str = "container image";
+/// The directory of the pins that keep apt from installing a rejected version. Hale's are named `hale-*`.
+pub const PINS: &str = "/etc/apt/preferences.d";
+
 /// The part of a service that changed.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
@@ -85,6 +92,18 @@ pub struct Change {
     /// path changes again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_at: Option<Timestamp>,
+}
+
+impl Change {
+    /// Returns whether a package or an image has been replaced.
+    pub fn is_upgrade(&self) -> bool {
+        self.kind == Kind::Modified && [PACKAGE, IMAGE].contains(&self.subject.as_str())
+    }
+}
+
+/// Says what a restore of a package leaves behind.
+pub fn pin_note() -> String {
+    format!("a pin in {PINS}/hale-* keeps apt from installing the rejected version again")
 }
 
 /// Returns the command that brings back what a restore has undone.

@@ -6,12 +6,13 @@ use super::{Context, Dependencies};
 use hale_config::SharedConfig;
 use hale_executor::journal::Finished;
 use hale_host::facts::{Facts, Target};
-use hale_host::known_good::{Recorder, Store};
+use hale_host::known_good::{PackageKeeper, Recorder, Store};
 use hale_host::served::CHECK_SUFFIX;
 use hale_host::{Clients, ReadError};
 use hale_model::change::{Change, ServiceChanges, Skipped};
+use hale_model::execution::{Conclusion, ExecutionReport};
 use hale_model::port::port;
-use hale_model::{Event, EventKind, ServiceName, Timestamp, redact};
+use hale_model::{Event, EventKind, NodeMode, ServiceName, StepStatus, Timestamp, redact};
 use hale_support::{IDLE_INTERVAL, next_tick, now};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,9 @@ const ANSWERS_FILE: &str = "answers.json";
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit for comparing one service on request. Another node waits only 3 s for the list.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The one restore that has no `restore` step, because a snapshot does not list a whole data directory.
+const OWNER_RESTORE: &str = "data_owner_restore";
 
 /// The snapshots of this host's services.
 #[derive(Clone)]
@@ -147,6 +151,28 @@ impl KnownGood {
         report.outcome.reason = mask.apply_to_statement(&report.outcome.reason);
     }
 
+    /// Remembers a run that has taken a change back, so that the pages of the next hour name it.
+    pub(super) async fn note_restore(&self, report: &ExecutionReport) -> Option<()> {
+        let service = report.incident.service.clone()?;
+        let playbook = report.plan.as_ref()?.playbook.clone();
+        let mut steps = report.execution_log.iter();
+
+        let done = if report.outcome.conclusion == Some(Conclusion::ChangeUndone) {
+            let actions = steps.filter_map(|line| line.result["done"].as_array());
+            Vec::from_iter(actions.flatten().filter_map(Value::as_str)).join("; ")
+        } else if playbook.as_str() == OWNER_RESTORE
+            && steps.any(|line| line.kind == "file" && line.status == StepStatus::Success)
+        {
+            "return the data directory to its earlier owner".into()
+        } else {
+            return None;
+        };
+
+        let (store, at) = (self.store.clone(), report.ended_at);
+        let add = move || store.add_restore(&service, playbook.as_str(), &done, at);
+        tokio::task::spawn_blocking(add).await.ok()
+    }
+
     /// Masks what events quote of the secrets in their service's files.
     pub(super) async fn mask(&self, events: &mut [Event]) {
         let services: BTreeSet<_> = events.iter().filter_map(|e| e.service.clone()).collect();
@@ -174,6 +200,7 @@ impl Context {
     pub(super) async fn record_known_good(self: Arc<Self>) {
         let mut reloads = self.deps.config.subscribe();
         let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(&self).keep_packages());
         let mut running: BTreeMap<ServiceName, (BTreeMap<String, Value>, AbortHandle)> =
             BTreeMap::new();
         loop {
@@ -202,6 +229,19 @@ impl Context {
             self.known_good.store.prune(services.keys(), now());
             if reloads.changed().await.is_err() {
                 return;
+            }
+        }
+    }
+
+    /// Keeps a copy of each service's packages. A node that only observes downloads nothing.
+    async fn keep_packages(self: Arc<Self>) {
+        let mut keeper = PackageKeeper::default();
+        loop {
+            next_tick(IDLE_INTERVAL).await;
+            let config = self.deps.config.current();
+            if config.decision.mode() != NodeMode::Observe {
+                let services = Vec::from_iter(config.executor.services.keys().cloned());
+                Box::pin(keeper.step(&self.known_good.store, &services)).await;
             }
         }
     }

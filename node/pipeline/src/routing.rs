@@ -252,6 +252,7 @@ impl Context {
             .peers
             .annotate(&mut finished.report.incident);
         self.known_good.mask_output(&mut finished).await;
+        self.known_good.note_restore(&finished.report).await;
         self.page_outcome(&finished.report).await;
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();

@@ -23,7 +23,9 @@ parameters:
 diagnose:
   - name: change_can_be_undone
     type: condition
-    condition: has(facts.restore) && facts.restore.parts != [] && facts.restore.parts[0] == 'definition'
+    condition: >-
+      has(facts.restore) &&
+      (has(facts.restore.obstacle) || facts.restore.parts != [] && facts.restore.parts[0] == 'definition')
     measures: true
     recheck: true
     timeout: 7s
@@ -35,6 +37,10 @@ diagnose:
     reason: Hale has undone this change before. Correct it at its source, such as configuration management.
 
 pre_execution_checks:
+  - name: has_a_way_back
+    type: condition
+    condition: "!has(facts.restore) || !has(facts.restore.obstacle)"
+    reason: There is no way back to the earlier image.
   - { use: may_restore, with: { repeat: "${params.repeat}" } }
   - name: concerns_this_part
     type: condition

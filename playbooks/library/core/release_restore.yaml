@@ -23,7 +23,9 @@ parameters:
 diagnose:
   - name: change_can_be_undone
     type: condition
-    condition: has(facts.restore) && facts.restore.parts != [] && facts.restore.parts[0] == 'release'
+    condition: >-
+      has(facts.restore) &&
+      (has(facts.restore.obstacle) || facts.restore.parts != [] && facts.restore.parts[0] == 'release')
     measures: true
     recheck: true
     timeout: 7s
@@ -42,6 +44,10 @@ diagnose:
     reason: "`app_5xx_rollback_release` runs the service's own command."
 
 pre_execution_checks:
+  - name: has_a_way_back
+    type: condition
+    condition: "!has(facts.restore) || !has(facts.restore.obstacle)"
+    reason: There is no way back to the earlier package.
   - { use: may_restore, with: { repeat: "${params.repeat}" } }
   - name: concerns_this_part
     type: condition

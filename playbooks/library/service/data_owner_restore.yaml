@@ -45,7 +45,7 @@ pre_execution_checks:
   - { name: is_still_taken, type: condition, condition: "has(facts.data_owner) && facts.cause.kind != 'none'" }
 
 steps:
-  # A guard requires approval if the fact has a `hazard`.
+  # A guard requires approval if the fact has a `hazard` or a `doubt`.
   - name: restore_owner
     type: file
     operation: owner

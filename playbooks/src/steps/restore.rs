@@ -7,7 +7,7 @@ pub(super) const DEFINITION: Definition =
 
 fields! {
     /// Undoes changes to the target service from its snapshots, and rolls itself back. Result:
-    /// `{changed, count, rejected, safety, can_reapply}`.
+    /// `{changed, count, rejected, safety, can_reapply, done}`.
     pub struct RestoreStep {
         /// What to do: the value of `facts.restore.actions`, or of `facts.rejected.actions`.
         actions: Template = must(Want::Template),

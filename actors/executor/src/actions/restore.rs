@@ -73,7 +73,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
         .any(|revert| !revert.is_reversal && revert.reversal().is_some());
     let result = json!({
         "changed": true, "count": reverts.len(), "rejected": rejected, "safety": safety,
-        "can_reapply": can_reapply,
+        "can_reapply": can_reapply, "done": done,
     });
     let store = attempt.tools.clients.known_good.clone();
     let note = move || {

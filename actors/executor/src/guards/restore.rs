@@ -186,6 +186,19 @@ impl Guards<'_> {
             .then(|| hazard_gate(hazard))
     }
 
+    /// Holds a change to a data directory whose owner someone may have changed as one step of several.
+    fn rollout_gate(&self, steps: &[&Step], permit: Permit) -> Option<Gate> {
+        let fact = &self.env.get(FACTS)?["data_owner"];
+        let directory = Path::new(fact["directory"].as_str()?);
+        let doubt = fact["doubt"].as_str()?;
+
+        let is_waived = permit.is_trusted || permit.auto_revert == Some(AutoRevert::Always);
+        let is_changed = steps.iter().any(|step| self.changes_below(step, directory));
+        // A hazard is the stronger reason, and no setting waives it.
+        (is_changed && !is_waived && !fact["hazard"].is_string())
+            .then(|| waivable(hazard_gate(doubt)))
+    }
+
     pub(super) fn restore_gate(&self, steps: &[&Step], mut permit: Permit) -> Option<Gate> {
         // The playbook's `target` may name another service, but cannot grant this.
         let target = crate::facts::target(self.env);
@@ -201,14 +214,21 @@ impl Guards<'_> {
             .env
             .get(FACTS)
             .map_or(&Value::Null, |all| &all["restore"]);
-        steps.iter().find_map(|step| match step.action.subject() {
+        let gate = steps.iter().find_map(|step| match step.action.subject() {
             Subject::Snapshot(restore) => {
                 let version = restore.version.render_text(self.env).unwrap_or_default();
                 objection(fact, &version, permit)
             }
             _ => None,
-        })
+        });
+        gate.or_else(|| self.rollout_gate(steps, permit))
     }
+}
+
+/// Says that `auto_revert = true` lifts a gate.
+fn waivable(mut gate: Gate) -> Gate {
+    gate.flip += &format!("; `{}` waives this", hale_model::history::FORCED_REVERT);
+    gate.of_kind(ObjectionKind::Waivable)
 }
 
 fn hazard_gate(hazard: &str) -> Gate {
@@ -259,12 +279,8 @@ fn objection(fact: &Value, version: &str, permit: Permit) -> Option<Gate> {
         reasons.extend(withdrawal.filter(|act| !reasons.contains(act)));
         reasons.extend(waiting);
 
-        let mut gate = hazard_gate(&reasons.join("; "));
-        if is_waivable {
-            gate.flip += &format!("; `{}` waives this", hale_model::history::FORCED_REVERT);
-            gate = gate.of_kind(ObjectionKind::Waivable);
-        }
-        return Some(gate);
+        let gate = hazard_gate(&reasons.join("; "));
+        return Some(if is_waivable { waivable(gate) } else { gate });
     } else if let Some(act) = withdrawal {
         return Some(Gate {
             flip: "a rule that names the playbook".into(),

@@ -15,6 +15,10 @@ pub struct Member {
 }
 
 impl Member {
+    pub(crate) fn project(&self) -> &str {
+        &self.project
+    }
+
     pub(super) fn parse(labels: &Value) -> Option<Self> {
         let label = |name: &str| text(&labels[format!("com.docker.compose.{name}")]);
 

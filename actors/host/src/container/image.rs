@@ -27,3 +27,13 @@ impl Image {
         })
     }
 }
+
+impl super::Container {
+    /// Returns when Docker created it from its image.
+    pub(crate) async fn created_at(&self) -> Result<Timestamp, ReadError> {
+        let resource = format!("/containers/{}/json", self.id);
+        let found = json(&Box::pin(send("GET", &resource, "")).await?)?;
+        let at = text(&found["Created"]).and_then(|at| at.parse().ok());
+        Ok(at.unwrap_or_default())
+    }
+}

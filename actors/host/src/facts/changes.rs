@@ -15,7 +15,8 @@ use std::cmp::Reverse;
 pub struct Changes {
     /// The time of the latest snapshot.
     pub known_good_at: Timestamp,
-    /// The differences from that snapshot, and then the good changes of the last hour.
+    /// The differences from that snapshot, and then the good changes of the last hour. Hale's own
+    /// restores in the hour before an incident come first, as good changes with `rejected_at`.
     pub items: Vec<Change>,
     /// The files whose content Hale cannot compare or restore.
     pub skipped: Vec<Skipped>,
@@ -30,13 +31,19 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
     let mask = known_good::mask(facts).await;
 
     if let Some(failure) = Box::pin(failure(facts, &snapshot)).await {
+        let store = &facts.clients.known_good;
+        let restores = known_good::service_of(facts)
+            .map(|service| store.restores_before(&service, failure.began_at));
+
         let mut more = Box::pin(unheld::find(facts, failure, &items)).await;
         for evidence in more.iter_mut().filter_map(|item| item.evidence.as_mut()) {
             *evidence = excerpt(&mask.apply(evidence));
         }
         items.extend(more);
         items.sort_by_key(|change| (change.state == State::Good, Reverse(change.at)));
+        items.splice(0..0, restores.unwrap_or_default());
     }
+    Box::pin(name_obstacle(facts, &mut items)).await;
 
     // What a tie quotes has been masked already, and the rest is Hale's own statement.
     for evidence in items.iter_mut().filter_map(|item| item.evidence.as_mut()) {
@@ -47,6 +54,15 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
         items,
         skipped: snapshot.skipped.clone(),
     }))
+}
+
+/// Says why there is no way back from the upgrade that is tied to the fault.
+async fn name_obstacle(facts: &Facts, items: &mut [Change]) -> Option<()> {
+    let is_cause = |change: &&mut Change| change.is_upgrade() && change.evidence.is_some();
+    let upgrade = items.iter_mut().find(is_cause)?;
+    let why = facts.restore().await.ok()??.obstacle.as_ref()?;
+    upgrade.summary += &format!("; there is no way back: {why}");
+    Some(())
 }
 
 /// Describes the incident, if there is one.

@@ -5,6 +5,7 @@ use super::{Facts, Read, blocking, log};
 use crate::account::Names;
 use crate::known_good::{self, Purpose, Snapshot};
 use crate::path::{Last, Resolved};
+use crate::work::authors::jobs::{self, Act, Author};
 use crate::work::authors::{self, Site};
 use crate::{ReadError, proc};
 use hale_model::Timestamp;
@@ -37,12 +38,16 @@ pub struct DataOwner {
     /// Why the new owner may be intended, or the service must not get one of the entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hazard: Option<String>,
+    /// Why the change may be one step of several: no timer's or cron's job has made it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
 }
 
 /// The entries below a directory that do not belong to its account.
 #[derive(Default)]
 struct Foreign {
     taken: u64,
+    first_at: Option<Timestamp>,
     last_at: Timestamp,
     hazard: Option<String>,
 }
@@ -60,7 +65,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DataOwner> {
     let service = facts.service().await?.cloned().unwrap_or_default();
     let terminals = facts.clients.terminals;
 
-    blocking(move || {
+    let measure = move || -> Result<_, ReadError> {
         let Some((directory, foreign)) = find(&known) else {
             return Ok(None);
         };
@@ -90,7 +95,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DataOwner> {
                 .is_none_or(|input| now.since(input.at) >= TERMINAL_REST)
             && authors::on(&site, &service.pids, &known, &[])?.is_none();
 
-        Ok(Some(DataOwner {
+        let fact = DataOwner {
             directory: directory.display().to_string(),
             owner: format!(
                 "{}:{}",
@@ -100,9 +105,22 @@ pub(super) async fn read(facts: &Facts) -> Read<DataOwner> {
             count: foreign.taken,
             has_rested,
             hazard: hazard.as_deref().map(excerpt),
-        }))
-    })
-    .await?
+            doubt: None,
+        };
+        Ok(foreign.first_at.map(|at| (fact, at)))
+    };
+    let Some((mut fact, changed_at)) = blocking(measure).await?? else {
+        return Ok(None);
+    };
+
+    // A service that keeps writing to an open file changes its time again, so the first time counts.
+    let act = (Act::Chown(fact.directory.clone().into()), changed_at);
+    match Box::pin(jobs::author(&[act])).await {
+        Author::NoOne => {}
+        Author::RunningJob(_) => fact.has_rested = false,
+        Author::Unknown => fact.doubt = Some(jobs::doubt(jobs::OWNER_CHANGE)),
+    }
+    Ok(Some(fact))
 }
 
 /// Returns the first outermost data directory with such entries.
@@ -163,6 +181,7 @@ impl Foreign {
             let is_foreign = metadata.uid() != user && !metadata.is_symlink();
             if is_foreign && changed_at > known.taken_at {
                 self.taken += 1;
+                self.first_at = Some(self.first_at.map_or(changed_at, |at| at.min(changed_at)));
                 self.last_at = self.last_at.max(changed_at);
             } else if is_foreign
                 && metadata.is_file()

@@ -1,5 +1,6 @@
 //! `facts.restore`: the changes that are tied to the service's fault, and how to undo them.
 
+mod author;
 mod consent;
 mod data;
 mod deploys;
@@ -67,6 +68,9 @@ pub struct Restore {
     /// Why it needs approval even with `auto_revert`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
+    /// Why there is no way back to the earlier package or image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
     /// The withdrawal that it would reverse.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub withdrawal: Option<String>,
@@ -112,7 +116,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         changes.retain(|c| c.subject.contains(unit) == fault.manager_unit.is_some());
     }
     let mask = known_good::mask(facts).await;
-    let reverts = Box::pin(ways(facts, &service, &changes)).await?;
+    let (reverts, obstacle) = Box::pin(ways(facts, &service, &changes)).await?;
     let owned = (reverts.clone(), snapshots.clone(), store.clone());
     let suspects = blocking(move || suspects::all(changes, &owned.0, &owned.1, &owned.2)).await??;
     let mut ties = blame::ties(&suspects, &fault);
@@ -133,6 +137,16 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
     let tied = suspects.iter().zip(&ties).filter(|(_, tie)| tie.is_some());
     let tied = Vec::from_iter(tied.map(|(suspect, _)| &suspect.change));
     let loader = Box::pin(loader::measure(facts, &latest, &tied, &fault)).await;
+    let authorship = match consent {
+        Some(_) => None,
+        None => {
+            let all = suspects.iter().zip(&ties).zip(&reverts);
+            let tied =
+                all.filter_map(|((one, tie), ways)| tie.as_ref().and(Some(one).zip(ways.last())));
+            let tied = Vec::from_iter(tied);
+            Some(Box::pin(author::measure(&tied)).await)
+        }
+    };
     let terminals = facts.clients.terminals;
     blocking(move || {
         let planner = Planner {
@@ -145,6 +159,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
             terminals: &terminals,
             mask: &mask,
             loader,
+            authorship,
+            obstacle,
             stores,
             consent,
             other_cause,
@@ -161,22 +177,22 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
 /// If the snapshots or the service's files cannot be read.
 pub async fn reverts(facts: &Facts, service: &ServiceName) -> Result<Vec<Revert>, ReadError> {
     let changes = Box::pin(known_good::differences(facts)).await?;
-    let all = Box::pin(ways(facts, service, &changes)).await?;
+    let (all, _) = Box::pin(ways(facts, service, &changes)).await?;
     let (store, service) = (facts.clients.known_good.clone(), service.clone());
     let reversals = blocking(move || store.reversals(&service)).await?;
     Ok(all.into_iter().flatten().chain(reversals).collect())
 }
 
-/// Returns the ways to undo each change.
+/// Returns the ways to undo each change, and why a package or an image has none.
 async fn ways(
     facts: &Facts,
     service: &ServiceName,
     changes: &[Change],
-) -> Result<Vec<Vec<Revert>>, ReadError> {
+) -> Result<(Vec<Vec<Revert>>, Option<String>), ReadError> {
     let (store, owned) = (facts.clients.known_good.clone(), changes.to_vec());
     let snapshots = store.all(service)?;
     let latest = snapshots.first().cloned().unwrap_or_default();
     let mut all = blocking(move || Revert::all(&owned, &snapshots, &store)).await?;
-    Box::pin(Revert::add_packaged(facts, changes, &latest, &mut all)).await;
-    Ok(all)
+    let obstacle = Box::pin(Revert::add_packaged(facts, changes, &latest, &mut all)).await;
+    Ok((all, obstacle))
 }

@@ -29,6 +29,8 @@ pub struct Traits {
     pub has_release: bool,
     /// Whether it names a package or an image.
     pub is_packaged: bool,
+    /// For each package that it runs from, why there is no way back after an upgrade, if there is none.
+    pub package_gaps: Vec<Option<String>>,
     /// Whether it has a configuration file.
     pub has_files: bool,
 }
@@ -71,7 +73,8 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
                 .files
                 .values()
                 .any(|file| file.part == Part::Release && file.content.is_some());
-        traits.is_packaged = known.image.is_some() || known.package.is_some();
+        traits.package_gaps = known.package_gaps(&facts.clients.known_good);
+        traits.is_packaged = known.image.is_some() || !traits.package_gaps.is_empty();
     }
     Ok(traits)
 }

@@ -122,6 +122,9 @@ impl Capture {
         }
         next.role.clone_from(&old.role);
         next.package.clone_from(&old.package);
+        next.owners.clone_from(&old.owners);
+        next.builds.clone_from(&old.builds);
+        next.data_files.clone_from(&old.data_files);
         next.image.clone_from(&old.image);
         next.container.clone_from(&old.container);
         next.habits = old.habits;

@@ -98,14 +98,14 @@ pub(super) fn with_scan(
     comparison.found
 }
 
-enum Presence {
+pub(super) enum Presence {
     Present(Box<Metadata>),
     /// It is gone, since this time at the latest.
     Absent(Timestamp),
     Unknown,
 }
 
-fn presence(path: &Path) -> Presence {
+pub(super) fn presence(path: &Path) -> Presence {
     let Some(found) = path::resolve(path, Last::Keep)
         .ok()
         .filter(|f| f.path() == path)

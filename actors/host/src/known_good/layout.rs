@@ -112,7 +112,7 @@ pub(super) fn is_environment(path: &Path) -> bool {
 }
 
 /// Returns whether only the package manager normally writes there.
-pub(super) fn is_packaged(path: &Path) -> bool {
+pub(crate) fn is_packaged(path: &Path) -> bool {
     is_below(path, "/usr /lib /lib64 /bin /sbin") && !is_below(path, "/usr/local /usr/src")
 }
 
@@ -155,7 +155,7 @@ pub(super) fn is_generated(path: &Path) -> bool {
 }
 
 /// Returns what a service that writes to a path uses it for. In doubt it is data.
-pub(super) fn purpose(path: &Path) -> Purpose {
+pub(crate) fn purpose(path: &Path) -> Purpose {
     if is_below(path, "/run /var/run") || has_extension(path, "pid sock socket") {
         Purpose::Runtime
     } else if path.starts_with("/var/log")

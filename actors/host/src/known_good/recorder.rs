@@ -6,6 +6,7 @@ mod early_start;
 mod examination;
 mod probation;
 mod replication;
+mod siblings;
 mod usage;
 
 use super::watch::Watch;
@@ -74,6 +75,7 @@ pub struct Recorder {
     replication: Replication,
     usage: usage::Usage,
     schemas: Option<application::Attempt>,
+    siblings: Option<siblings::Reading>,
     /// How many document roots the host's web servers had named at the last step.
     document_roots: usize,
     event_at: Instant,
@@ -106,6 +108,7 @@ impl Recorder {
             replication: Replication::default(),
             usage: usage::Usage::default(),
             schemas: None,
+            siblings: None,
             document_roots: 0,
             event_at: start,
             read_at: start,
@@ -136,6 +139,7 @@ impl Recorder {
                 Box::pin(self.read()).await;
             }
             if !self.processes.is_empty() || verdict.passed_at.is_some() {
+                Box::pin(self.add_siblings()).await;
                 Box::pin(self.add_schemas()).await;
                 Box::pin(self.sample_usage()).await;
             }

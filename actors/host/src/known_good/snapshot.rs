@@ -2,6 +2,7 @@
 
 use super::data::Databases;
 use super::layout;
+use super::packages::Package;
 use super::sources::Sources;
 use super::tree::Tree;
 use crate::path::{self, Control, Last, Resolved};
@@ -71,6 +72,15 @@ pub struct Snapshot {
     pub program: Option<PathBuf>,
     /// The name and version of the program's package.
     pub package: Option<String>,
+    /// The name and version of the package of each other file of its release, once they are read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owners: Option<BTreeMap<PathBuf, String>>,
+    /// For each of its packages, all installed ones that were built from the same source.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub builds: BTreeMap<String, Vec<Package>>,
+    /// The data files nearest the top of its directories that were not empty.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub data_files: BTreeSet<PathBuf>,
     /// The name and ID of its container's image.
     pub image: Option<String>,
     /// The settings of its container.
@@ -109,6 +119,14 @@ impl Snapshot {
         let mut all = BTreeMap::from_iter(of_trees);
         all.extend(self.program.as_ref().zip(self.package.as_ref()));
         all.into_iter()
+    }
+
+    /// Returns the name and version of every package that it runs from.
+    pub(super) fn package_labels(&self) -> BTreeSet<&String> {
+        let of_files = self.owners.iter().flat_map(BTreeMap::values);
+        of_files
+            .chain(self.packages().map(|(_, one)| one))
+            .collect()
     }
 
     /// Returns the ID of its container's image.
@@ -190,6 +208,10 @@ impl Snapshot {
                     .is_some_and(|new| new.deployed_at == old.deployed_at)
             })
             && self.image == earlier.image
+            && earlier.owners.iter().flatten().all(|(file, old)| {
+                let new = self.owners.as_ref().and_then(|all| all.get(file));
+                new.is_none_or(|new| new == old)
+            })
             && earlier.container.as_ref().is_none_or(|old| {
                 self.container
                     .as_ref()

@@ -2,12 +2,14 @@
 //! full disk only delays the copy that survives a restart.
 
 mod application;
+mod archives;
 mod deploys;
 mod disk;
 pub(super) mod edits;
 mod history;
 pub(super) mod objects;
 mod rejections;
+mod restores;
 mod unused;
 
 pub use deploys::{Announced, Bar};
@@ -15,7 +17,7 @@ pub use rejections::Rejections;
 
 use super::data::Servers;
 use super::mask::{self, Mask};
-use super::{Snapshot, layout};
+use super::{Package, Snapshot, layout};
 use crate::ReadError;
 use hale_model::change::{Change, ServiceChanges};
 use hale_model::sync::lock;
@@ -50,6 +52,8 @@ struct Shared {
     /// When each tree was last found to be unchanged.
     listings: Mutex<BTreeMap<Digest, Timestamp>>,
     servers: OnceLock<Servers>,
+    /// Why each package that has no copy could not get one.
+    package_gaps: Mutex<BTreeMap<Package, String>>,
 }
 
 #[derive(Clone, Default)]
@@ -131,6 +135,7 @@ impl Store {
             objects: Objects::within(&directory),
             listings: Mutex::default(),
             servers: OnceLock::new(),
+            package_gaps: Mutex::default(),
             directory: Some(directory),
             writing: Mutex::default(),
         }))

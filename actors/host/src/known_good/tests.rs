@@ -122,6 +122,34 @@ fn started() -> Host {
 }
 
 #[test]
+fn a_data_file_that_has_moved_during_a_deploy_is_gone() {
+    let host = Host::new();
+    for name in ["data/book.db", "data/book.db-wal", "data/tmp/part"] {
+        host.write(name, "rows");
+    }
+    let list = |known: Snapshot| known.with_data_files(vec![host.path("data")], true);
+    let known = list(Snapshot::default());
+    let gone = |known: &Snapshot| {
+        known
+            .data_gone_since(Timestamp::default())
+            .map(PathBuf::from)
+    };
+
+    fs::remove_file(host.path("data/book.db-wal")).unwrap();
+    fs::remove_dir_all(host.path("data/tmp")).unwrap();
+    assert_eq!(gone(&known), None);
+
+    // The old process is still seen to work after the move.
+    fs::rename(host.path("data/book.db"), host.path("data/book-2.db")).unwrap();
+    let known = list(known);
+    assert_eq!(gone(&known), Some(host.path("data/book.db")));
+    assert_eq!(known.data_gone_since(later().unwrap()), None);
+
+    host.write("data/book.db", "");
+    assert_eq!(gone(&known), Some(host.path("data/book.db")));
+}
+
+#[test]
 fn an_edit_stays_pending_until_it_is_loaded() {
     let host = started();
     host.write("etc/shop.conf", "port 81\ninclude d/*.conf\n");

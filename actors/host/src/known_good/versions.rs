@@ -6,9 +6,10 @@ use super::{Snapshot, compare, layout, sources};
 use crate::container::{Container, Reference, named_in};
 use crate::facts::{Facts, Tool, blocking};
 use crate::path;
-use hale_model::ServiceName;
 use hale_model::change::{Change, Kind, Part, State};
-use std::path::Path;
+use hale_model::{ServiceName, Timestamp};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 async fn first_line(tool: Tool, arguments: &[&str]) -> Option<String> {
     let output = Box::pin(tool.run(arguments)).await.ok()?.checked().ok()?;
@@ -84,10 +85,74 @@ pub(super) fn differing<T: PartialEq + std::fmt::Display>(
     Some(compare::change(service, part, subject, &predicate))
 }
 
-pub(super) const PACKAGE: (Part, &str) = (Part::Release, "package");
-pub(super) const IMAGE: (Part, &str) = (Part::Definition, "container image");
+pub(super) const PACKAGE: (Part, &str) = (Part::Release, hale_model::change::PACKAGE);
+pub(super) const IMAGE: (Part, &str) = (Part::Definition, hale_model::change::IMAGE);
 
-/// Compares the container, and the package if the program is among the changed `files`.
+/// A package of a snapshot that has another version now.
+pub(super) struct Upgraded {
+    /// Its earlier name and version.
+    pub(super) known: String,
+    now: String,
+    /// The snapshot's program, trees and files that it had installed.
+    pub(super) paths: Vec<PathBuf>,
+    pub(super) at: Timestamp,
+}
+
+impl Upgraded {
+    pub(super) fn name(&self) -> &str {
+        self.known.split(' ').next().unwrap_or_default()
+    }
+}
+
+/// Returns the packages that have been upgraded, given the changed `files`.
+pub(super) async fn upgraded(old: &Snapshot, files: &[Change]) -> Vec<Upgraded> {
+    let mut installed: BTreeMap<&String, Vec<PathBuf>> = BTreeMap::new();
+    for (path, known) in old.packages().chain(old.owners.iter().flatten()) {
+        installed.entry(known).or_default().push(path.clone());
+    }
+
+    let mut all = vec![];
+    for (known, paths) in installed {
+        let changed_at = paths.iter().find_map(|path| replaced_at(path, files));
+        let at = match changed_at {
+            Some(at) => Some(at),
+            None => rewritten_at(old, &paths).await,
+        };
+        let Some(at) = at else { continue };
+
+        // A script may be gone from the new version, and a program may have moved to another package.
+        let now = match old.packages().find(|(_, own)| *own == known) {
+            Some((path, _)) => package(path).await,
+            None => {
+                let name = known.split(' ').next().unwrap_or_default();
+                first_line(Tool::DpkgShow, &["--", name]).await
+            }
+        };
+        let now = now.filter(|now| now != known && !now.ends_with(' '));
+        all.extend(now.map(|now| Upgraded {
+            known: known.clone(),
+            now,
+            paths,
+            at,
+        }));
+    }
+    all
+}
+
+/// Returns when a package's script was written again since the service started. An upgrade often
+/// leaves its text as it was, and changes only the modules that it loads.
+async fn rewritten_at(old: &Snapshot, paths: &[PathBuf]) -> Option<Timestamp> {
+    let is_script = |path: &&PathBuf| {
+        let mut trees = old.trees.iter();
+        old.owners.iter().any(|all| all.contains_key(*path))
+            && !trees.any(|(root, tree)| tree.is_live && path.starts_with(root))
+    };
+    let script = paths.iter().find(is_script)?.clone();
+    let found = blocking(move || path::identify(script)).await.ok()?.ok()?;
+    Some(changed_at(&found)).filter(|at| *at > old.started_at)
+}
+
+/// Compares the container, and the packages of the changed `files`.
 pub(super) async fn changes(
     facts: &Facts,
     service: &ServiceName,
@@ -96,11 +161,9 @@ pub(super) async fn changes(
     files: &[Change],
 ) -> Vec<Change> {
     let mut found = vec![];
-    for (path, known) in old.packages() {
-        if let Some(at) = replaced_at(path, files) {
-            let change = differing(service, PACKAGE, &Some(known.clone()), &package(path).await);
-            found.extend(change.map(|change| Change { at, ..change }));
-        }
+    for Upgraded { known, now, at, .. } in Box::pin(upgraded(old, files)).await {
+        let change = differing(service, PACKAGE, &Some(known), &Some(now));
+        found.extend(change.map(|change| Change { at, ..change }));
     }
     if old.image.is_some()
         && let Some(container) = container(facts, running).await
@@ -146,7 +209,7 @@ pub(super) async fn removal(service: &ServiceName, old: &Snapshot) -> Option<Cha
     })
 }
 
-pub(super) fn replaced_at(program: &Path, changes: &[Change]) -> Option<hale_model::Timestamp> {
+pub(super) fn replaced_at(program: &Path, changes: &[Change]) -> Option<Timestamp> {
     let is_it = |c: &&Change| c.part == Part::Release && program.starts_with(&c.subject);
     changes.iter().find(is_it).map(|change| change.at)
 }

@@ -1,5 +1,7 @@
 //! Finds an editor, a deploy or a package manager that is at work on some paths. This blocks.
 
+pub(crate) mod jobs;
+
 use super::operator::scripts::{EDITORS, language, script_text};
 use super::packages;
 use crate::known_good::{self, Revert, Snapshot};

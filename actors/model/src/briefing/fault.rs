@@ -176,8 +176,13 @@ pub(super) fn clues(incident: &Incident) -> Vec<String> {
 }
 
 pub(super) fn changes(analysis: &Analysis) -> Vec<String> {
-    let listed = analysis.changes.iter().take(MAX_CHANGES);
-    let mut lines = Vec::from_iter(listed.map(crate::Change::headline));
+    // An upgrade explains the files that it has brought, and Hale's own restore must never be hidden.
+    let is_essential = |change: &crate::Change| {
+        change.rejected_at.is_some() || change.is_upgrade() && change.evidence.is_some()
+    };
+    let listed = analysis.changes.iter().enumerate();
+    let listed = listed.filter(|(n, change)| *n < MAX_CHANGES || is_essential(change));
+    let mut lines = Vec::from_iter(listed.map(|(_, change)| change.headline()));
     let more = (analysis.changes.len() - lines.len()).saturating_add(analysis.changes_omitted);
     lines.extend((more > 0).then(|| format!("{more} more in `hale changes`")));
     lines

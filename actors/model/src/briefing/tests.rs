@@ -253,6 +253,50 @@ fn any_playbook_that_has_undone_a_change_says_how_to_bring_it_back() {
 }
 
 #[test]
+fn a_message_names_the_pin_and_an_earlier_restore_among_any_number_of_changes() {
+    use crate::change::{Change, Kind, Part, State};
+    let change = |subject: &str, evidence: Option<&str>| Change {
+        service: "shop".parse().unwrap(),
+        at: crate::Timestamp::from_secs(9),
+        part: Part::Release,
+        kind: Kind::Modified,
+        state: State::Unverified,
+        subject: subject.into(),
+        summary: format!("{subject} changed"),
+        diff: None,
+        evidence: evidence.map(Into::into),
+        rejected_at: None,
+    };
+    let mut incident = incident(&[(SymptomKind::Check, "shop fails")]);
+    incident.changes = Vec::from_iter((0..12).map(|n| change(&format!("/etc/{n}"), None)));
+    incident.changes.push(Change {
+        summary: "Hale's release_restore undid a change".into(),
+        state: State::Good,
+        rejected_at: Some(crate::Timestamp::from_secs(9)),
+        ..change("Hale's release_restore", None)
+    });
+    let mut activity = success();
+    if let Activity::Ended(ending) = &mut activity {
+        ending.conclusion = Some(Conclusion::ChangeUndone);
+    }
+
+    for (subject, has_pin) in [
+        ("/a", false),
+        ("/b", false),
+        ("/c", false),
+        ("package", true),
+    ] {
+        incident.changes.push(change(subject, Some("it fails")));
+        let briefing = Briefing::of(&incident, &activity);
+        assert!(briefing.mentions("Hale's release_restore undid a change"));
+        assert_eq!(
+            briefing.action.contains("/etc/apt/preferences.d/hale-*"),
+            has_pin
+        );
+    }
+}
+
+#[test]
 fn an_error_is_recognized_behind_another_timestamp() {
     let error = |at: u32, line: u32| {
         format!("10:{at} [7]: unknown directive in /etc/shop/conf.d/a.conf:{line}")

@@ -6,6 +6,7 @@ use hale_api::{Handling, PlannedRemedy};
 use hale_decision::autonomy::Level;
 use hale_decision::choice::table::GENERAL_RESTART;
 use hale_executor::consent::Consent;
+use hale_executor::guards::AutoRevert;
 use hale_host::facts::traits::Traits;
 use hale_model::{NodeMode, Route, ServiceName};
 
@@ -87,16 +88,8 @@ impl Levels<'_> {
         }
 
         if traits.is_packaged {
-            let allowed = unless(
-                self.has_extended_repairs(),
-                Asks,
-                "`extended_repairs` is off",
-            );
-            all.push((
-                "Undo an upgrade that breaks it, unless Hale finds a security fix or changed data.",
-                "release_restore",
-                or(allowed),
-            ));
+            let upgrades = self.upgrade_obstacles(service, traits);
+            all.extend(upgrades.map(|(summary, own)| (summary, "release_restore", or(own))));
         }
         if traits.has_release || !traits.is_packaged {
             let code = kept(
@@ -139,6 +132,51 @@ impl Levels<'_> {
             })
         });
         planned.collect()
+    }
+
+    /// Returns the two kinds of upgrade, each with what holds its restore back.
+    fn upgrade_obstacles(
+        &self,
+        service: &ServiceName,
+        traits: &Traits,
+    ) -> [(&'static str, Obstacle); 2] {
+        let allowed = unless(
+            self.has_extended_repairs(),
+            Handling::Asks,
+            "`extended_repairs` is off",
+        );
+        let is_forced = "release_restore".parse().is_ok_and(|name| {
+            self.permit(&name, Some(service)).auto_revert == Some(AutoRevert::Always)
+        });
+        let requested = unless(
+            is_forced,
+            Handling::Asks,
+            "it may be the first of several steps; use `hale deploy`",
+        );
+
+        // A script can go back although its interpreter cannot.
+        let gaps = &traits.package_gaps;
+        let handling = match gaps.iter().all(Option::is_some) {
+            true => Handling::Leaves,
+            false => Handling::Alone,
+        };
+        let gap = gaps
+            .iter()
+            .flatten()
+            .next()
+            .map(|why| (handling, why.clone()));
+
+        let automatic = gap.max(allowed);
+        [
+            (
+                "Undo an automatic upgrade that breaks it, unless Hale finds a security fix or changed data.",
+                automatic.clone(),
+            ),
+            (
+                "Undo an upgrade by a person or a remote tool.",
+                automatic.max(requested),
+            ),
+        ]
     }
 
     /// Returns the other remedies that are meant for a service. This parses their playbooks.

@@ -5,6 +5,7 @@ use super::course::POLL_INTERVAL;
 use crate::Context;
 use hale_executor::actor::{Manual, Message, Start};
 use hale_host::release::{self, Condition};
+use hale_model::change::{PACKAGE, pin_note};
 use hale_model::deploy::{Deploy, UNDO_PLAYBOOK};
 use hale_model::{IncidentId, Outcome, OutcomeStatus, PlaybookName, ServiceName};
 use hale_support::now;
@@ -48,6 +49,9 @@ impl Context {
         let failing = self.await_sensors(&entry.before).await;
         self.deploys.change(id, |Entry { deploy, .. }| {
             deploy.recovered_at = Some(recovered_at);
+            if deploy.incident.is_some() && deploy.changes.iter().any(|c| c.starts_with(PACKAGE)) {
+                deploy.warnings.push(pin_note());
+            }
             deploy.warnings.extend(
                 failing.map(|name| {
                     format!("{name} still has an outage, which may have another cause")

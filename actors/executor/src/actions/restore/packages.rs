@@ -3,19 +3,16 @@
 use crate::actions::ActionError::{self, Failed};
 use crate::actions::Attempt;
 use crate::actions::attempt::blocking;
-use hale_host::known_good::Revert;
+use hale_host::known_good::{Revert, apt};
+use hale_model::change::PINS;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// Installs packages without removing any, and keeps the configuration that is in place.
-const APT: &str = "env DEBIAN_FRONTEND=noninteractive apt-get install --yes --allow-downgrades --no-remove \
-    --option Dpkg::Options::=--force-confold --";
-/// The same for files. Unlike apt, it works while another package is half installed.
-const DPKG: &str = "env DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install --";
-const ARCHIVES: &str = "/var/cache/apt/archives";
-const PREFERENCES: &str = "/etc/apt/preferences.d";
+/// Installs packages, and keeps the configuration that is in place.
+const APT: &str = "env DEBIAN_FRONTEND=noninteractive apt-get install --yes --allow-downgrades \
+    --option Dpkg::Options::=--force-confold";
 
 /// Installs `wanted`, which has each package as `NAME=VERSION` and as its source.
 pub(super) async fn switch(
@@ -23,60 +20,29 @@ pub(super) async fn switch(
     revert: &Revert,
     wanted: &[(String, String)],
 ) -> Result<(), ActionError> {
+    let agreed = Box::pin(apt::simulate(wanted, &[])).await;
+    agreed.map_err(|why| Failed(format!("failed to switch the packages: {why}")))?;
+
     // A reversal allows the rejected version again.
     let is_rejected = !revert.is_reversal;
-    let newer = if is_rejected {
-        revert.replaced_packages()
-    } else {
-        wanted
-    }
-    .to_vec();
+    let mut newer = match is_rejected {
+        true => revert.replaced_packages().to_vec(),
+        false => wanted.to_vec(),
+    };
+    newer.retain(|one| !apt::is_removal(one));
     blocking(move || {
-        let set =
-            |(package, _): &(String, String)| pin(Path::new(PREFERENCES), package, is_rejected);
+        let set = |(package, _): &(String, String)| pin(Path::new(PINS), package, is_rejected);
         let pinned = newer.iter().try_for_each(set);
-        pinned.map_err(|e| Failed(format!("failed to write to {PREFERENCES}: {e}")))
+        pinned.map_err(|e| Failed(format!("failed to write to {PINS}: {e}")))
     })
     .await?;
 
-    let sources = wanted.iter().map(|(_, source)| source.as_str());
-    let Err(refusal) = attempt
-        .execute(&Vec::from_iter(APT.split(' ').chain(sources)))
-        .await
-    else {
-        return Ok(());
-    };
-    let mut files = vec![];
-    for (_, source) in wanted {
-        match file(attempt, source).await {
-            Some(file) => files.push(file),
-            None => return Err(refusal),
-        }
-    }
-    let files = files.iter().map(String::as_str);
-    attempt
-        .execute(&Vec::from_iter(DPKG.split(' ').chain(files)))
-        .await
-}
-
-/// Returns the file of a source. One that is given as `NAME=VERSION` is downloaded to apt's cache.
-async fn file(attempt: &Attempt<'_>, source: &str) -> Option<String> {
-    if source.starts_with('/') {
-        return Some(source.to_owned());
-    }
-    let download = [
-        "env", "--chdir", ARCHIVES, "apt-get", "download", "--", source,
-    ];
-    attempt.execute(&download).await.ok()?;
-
-    let prefix = format!(
-        "{ARCHIVES}/{}_",
-        source.replace('=', "_").replace(':', "%3a")
-    );
-    let mut files = hale_host::path::list(ARCHIVES)
-        .ok()?
-        .filter_map(|path| path.into_os_string().into_string().ok());
-    files.find(|file| file.starts_with(&prefix) && file.ends_with(".deb"))
+    // `--no-remove` would also refuse a removal that was requested.
+    let mut argv = Vec::from_iter(APT.split(' '));
+    argv.extend((!wanted.iter().any(apt::is_removal)).then_some("--no-remove"));
+    argv.push("--");
+    argv.extend(wanted.iter().map(|(_, source)| source.as_str()));
+    attempt.execute(&argv).await
 }
 
 /// Bars one version of a package from upgrades, or allows it again.

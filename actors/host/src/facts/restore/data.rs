@@ -70,7 +70,25 @@ impl Planner<'_> {
                 safety.unknown(Question::Data, &why);
             }
         }
+        self.measure_losses(chosen, first_at, safety);
         self.measure_sharing(tied, first_at, safety);
+    }
+
+    /// The previous release would start without a file that has moved, and serve no data.
+    fn measure_losses(&self, chosen: &[Revert], first_at: Timestamp, safety: &mut Safety) {
+        // A package runs its first script before it replaces any file.
+        let since = match chosen
+            .iter()
+            .any(|one| matches!(one.goal, Goal::Packages(_)))
+        {
+            true => first_at.minus(MAX_DEPLOY_PERIOD),
+            false => first_at,
+        };
+        let why = self.latest.data_gone_since(since).map(|file| {
+            let file = file.display();
+            format!("{file} is gone, so the previous release may not find its data")
+        });
+        safety.objects(Question::Data, why);
     }
 
     fn measure_stores(&self, stores: &Stores, safety: &mut Safety) {

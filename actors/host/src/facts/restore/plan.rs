@@ -1,5 +1,6 @@
 //! Chooses how far back each change that is tied to the fault is undone. Every function blocks.
 
+use super::author::Authorship;
 use super::loader::Loader;
 use super::rest::{self, REQUESTED_REST};
 use super::{Question, Restore, Safety};
@@ -24,6 +25,10 @@ pub(super) struct Planner<'a> {
     pub(super) earlier: &'a [Arc<Snapshot>],
     pub(super) fault: &'a Fault,
     pub(super) loader: Loader,
+    /// Who has changed a package, an image or an owner, unless a deploy's author consents.
+    pub(super) authorship: Option<Authorship>,
+    /// Why a package or an image cannot go back.
+    pub(super) obstacle: Option<String>,
     pub(super) terminals: &'a Terminals,
     pub(super) mask: &'a Mask,
     pub(super) rejections: Rejections,
@@ -103,6 +108,9 @@ impl Planner<'_> {
         if is_partial || chosen.len() > MAX_REVERTS {
             chosen.clear();
         }
+        if restore.tied.iter().any(Change::is_upgrade) {
+            restore.obstacle = self.obstacle.as_deref().map(excerpt);
+        }
         chosen.sort_by(|a, b| (a.part, &a.path).cmp(&(b.part, &b.path)));
         restore.parts = chosen
             .iter()
@@ -165,14 +173,19 @@ impl Planner<'_> {
         );
         safety.objects(
             Question::Undo,
-            (chosen.is_empty() && !tied.is_empty())
-                .then(|| "Hale does not hold the earlier version whole".into()),
+            (chosen.is_empty() && !tied.is_empty()).then(|| match &restore.obstacle {
+                Some(why) => format!("there is no way back: {why}"),
+                None => "Hale does not hold the earlier version whole".into(),
+            }),
         );
 
         let age = rest::age(suspects, chosen);
         match self.consent {
             Some(_) => self.measure_verdict(&mut safety),
             None => self.measure_failure(tied, &deploys, age >= REQUESTED_REST, &mut safety),
+        }
+        if let Some(authorship) = &self.authorship {
+            authorship.note(&mut safety);
         }
         self.measure_scope((suspects, tied), chosen, &deploys, &mut safety);
         let rest = self.measure_rest(tied, (chosen, &deploys), age, &mut safety);

@@ -1,6 +1,7 @@
 //! The files in which a service keeps its data. Everything here blocks.
 
 use super::{Schemas, sqlite};
+use crate::known_good::compare::{Presence, presence};
 use crate::known_good::snapshot::{changed_at, modified_at};
 use crate::known_good::{Purpose, Snapshot, layout, tree};
 use crate::path::{self, Control, Last, Resolved};
@@ -139,6 +140,49 @@ pub(super) fn schemas(known: &Snapshot) -> Schemas {
 }
 
 impl Snapshot {
+    /// Lists its data files, including those in a container's `volumes`.
+    pub(in crate::known_good) fn with_data_files(
+        mut self,
+        volumes: Vec<PathBuf>,
+        is_deploying: bool,
+    ) -> Self {
+        let volumes = volumes.into_iter().map(|path| (path, Control::default()));
+        let mut files = BTreeSet::new();
+        let _ = find::<()>(&self, volumes.collect(), MAX_OPENED, |entry| {
+            // SQLite deletes its logs when it closes a database.
+            let is_log = ["-wal", "-journal"].map(|end| layout::name(&entry.path).ends_with(end));
+            if entry.metadata.len() > 0
+                && is_log == [false; 2]
+                && layout::is_recordable(&entry.path)
+            {
+                files.insert(entry.path);
+            }
+            None
+        });
+
+        // The old process keeps working after an upgrade has moved its data, until it is restarted.
+        let is_upgrading = || {
+            let scripts = self.owners.iter().flatten();
+            let mut origins = scripts.filter_map(|(file, _)| self.origins.get(file));
+            origins.any(|origin| origin.changed_at > self.started_at)
+                || crate::work::packages::installer() != Ok(None)
+        };
+        if files.is_superset(&self.data_files) || !is_deploying && !is_upgrading() {
+            self.data_files = files;
+        }
+        self
+    }
+
+    /// Returns a data file that is gone or empty, and may have become so after a time.
+    pub(crate) fn data_gone_since(&self, at: Timestamp) -> Option<&Path> {
+        let is_gone = |file: &&Path| match presence(file) {
+            Presence::Absent(latest_at) => latest_at > at,
+            Presence::Present(now) => now.len() == 0 && changed_at(&now) > at,
+            Presence::Unknown => false,
+        };
+        self.data_files.iter().map(PathBuf::as_path).find(is_gone)
+    }
+
     /// Returns a data file that was written after a time. `more` are further places with data.
     pub(crate) fn data_written_since(
         &self,

@@ -8,7 +8,7 @@ use crate::facts::{Facts, blocking, container, health};
 use crate::known_good::adopt::Loads;
 use crate::known_good::capture::{Capture, was_rejected};
 use crate::known_good::running::{CLOCK_TOLERANCE, Running, identity, start_of};
-use crate::known_good::{Snapshot, compare, now, own_snapshot, versions};
+use crate::known_good::{Snapshot, compare, now, own_snapshot, packages, versions};
 use crate::{ReadError, proc};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Part};
@@ -274,6 +274,17 @@ impl Recorder {
             );
         }
         Box::pin(self.add_trees(&old, &mut next, capture.trees, &pending, capture.read_at)).await?;
+        let changes = (&mut good, &pending[..]);
+        Box::pin(packages::add_owners(
+            &mut next,
+            &old,
+            changes,
+            &self.service,
+        ))
+        .await;
+        let volumes = container.map(|own| own.volumes.clone()).unwrap_or_default();
+        let is_deploying = pending.iter().any(|change| change.part <= Part::Definition);
+        let next = blocking(move || next.with_data_files(volumes, is_deploying)).await?;
         if next.taken_at != old.taken_at {
             tracing::info!(service = %self.service, changes = good.len(), "recorded a known good state");
         }
@@ -289,7 +300,7 @@ impl Recorder {
         self.store
             .adopt(&self.service, next, capture.scan.contents, good);
         if let Some(latest) = self.store.latest(&self.service)? {
-            if !pending.is_empty() {
+            if !pending.is_empty() || latest.owners.iter().any(|all| !all.is_empty()) {
                 let more =
                     versions::changes(facts, &self.service, &latest, &running, &pending).await;
                 pending.extend(more);

@@ -1,7 +1,8 @@
 //! The states between which a revert moves.
 
 use crate::account::Names;
-use crate::known_good::Attributes;
+use crate::known_good::{Attributes, apt};
+use hale_model::change::PINS;
 use hale_model::{Digest, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -21,7 +22,8 @@ pub enum Goal {
     Directory,
     /// This version of a code tree.
     Tree(Digest),
-    /// These packages, each as `NAME=VERSION` and as the argument that installs it.
+    /// These packages, each as `NAME=VERSION` and as the argument that installs it. One without a
+    /// version is removed.
     Packages(Vec<(String, String)>),
     /// The same container with the image of this ID.
     Image(String),
@@ -68,10 +70,22 @@ fn names(packages: &[(String, String)]) -> String {
     Vec::from_iter(packages.iter().map(|(name, _)| name.replace('=', " "))).join(", ")
 }
 
+fn describe_packages(all: &[(String, String)]) -> String {
+    let (removed, installed): (Vec<_>, Vec<_>) = all.iter().cloned().partition(apt::is_removal);
+    let removal = match removed.is_empty() {
+        true => String::new(),
+        false => format!(", remove {}", names(&removed)),
+    };
+    format!(
+        "install {} again{removal}, and block the newer version with a pin in {PINS}",
+        names(&installed)
+    )
+}
+
 pub(super) fn describe(path: &Path, goal: &Goal, taken_at: Timestamp) -> String {
     let path = path.display();
     let text = match goal {
-        Goal::Packages(all) => format!("install {} again", names(all)),
+        Goal::Packages(all) => describe_packages(all),
         Goal::Image(id) => format!("run the container with the image {id} again"),
         Goal::File(..) | Goal::Tree(_) => format!("restore {path} as of {taken_at}"),
         Goal::Link(target, _) => format!("point {path} back to {}", target.display()),

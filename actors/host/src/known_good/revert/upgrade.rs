@@ -1,8 +1,11 @@
-//! Finds out whether a new package or image may have been installed for more than its features.
+//! Finds out how a new package or image was installed, and whether for more than its features.
 
 use crate::container::{Container, Image};
 use crate::facts::{Tool, blocking};
 use crate::known_good::Snapshot;
+use crate::known_good::packages::history::Transaction;
+use crate::known_good::packages::{Package, bare};
+use crate::work::authors::jobs::Act;
 use crate::{Optional, ReadError, Runner, path};
 use hale_model::Timestamp;
 use std::path::PathBuf;
@@ -16,19 +19,31 @@ pub(crate) struct Upgrade {
     pub(crate) began_at: Option<Timestamp>,
     /// The places on the host to which its container writes.
     pub(crate) volumes: Vec<PathBuf>,
+    /// What was done and when, apart from the work of the distribution's updater.
+    pub(crate) acts: Vec<(Act, Timestamp)>,
+    /// Whether apt has logged a person who requested it.
+    pub(crate) is_requested: bool,
 }
 
 impl Upgrade {
-    pub(super) async fn of_package(name: &str, old: &str, new: &str) -> Self {
-        let found = Box::pin(objection(name, old, new)).await;
-        let unknown = |error| {
+    /// Adds a package that was replaced at a time.
+    pub(super) async fn add_package(&mut self, old: &Package, new: &Package, at: Timestamp) {
+        let found = Box::pin(objection(old, new)).await.unwrap_or_else(|error| {
+            let label = new.label();
             Some(format!(
-                "Hale cannot see whether {name} {new} is a security update: {error}"
+                "Hale cannot see whether {label} is a security update: {error}"
             ))
-        };
-        Self {
-            objection: found.unwrap_or_else(unknown),
-            ..Self::default()
+        });
+        self.objection = self.objection.take().or(found);
+
+        let versions = (old.clone(), new.clone());
+        let logged = blocking(move || Transaction::of(&versions.0, &versions.1)).await;
+        let logged = logged.ok().flatten();
+        self.is_requested |= logged.as_ref().is_some_and(|run| run.is_requested);
+        match logged {
+            Some(run) if run.is_unattended() => {}
+            Some(run) => self.acts.push((Act::Apt(run.command), at)),
+            None => self.acts.push((Act::Dpkg, at)),
         }
     }
 
@@ -43,7 +58,11 @@ impl Upgrade {
 
         // A migration may have run in a container of its own, at any time since the image arrived.
         let arrived_at = new.named_at.unwrap_or(new.built_at);
+        let project = container.compose.as_ref().map(|member| member.project());
+        let creation = Act::Container(project.unwrap_or(&container.name).to_owned());
         Ok(Self {
+            acts: vec![(creation, container.created_at().await?)],
+            is_requested: false,
             objection: is_rollback
                 .then(|| format!("{} was rolled back to an earlier image", container.name)),
             began_at: Some(arrived_at.max(known.taken_at)),
@@ -59,7 +78,8 @@ async fn is_older(a: &str, b: &str) -> Result<bool, ReadError> {
         == Some(0))
 }
 
-async fn objection(name: &str, old: &str, new: &str) -> Result<Option<String>, ReadError> {
+async fn objection(known: &Package, now: &Package) -> Result<Option<String>, ReadError> {
+    let (name, old, new) = (now.name.as_str(), &known.version, &now.version);
     if !is_older(old, new).await? {
         return Ok(Some(format!(
             "{name} was rolled back to an earlier version"
@@ -79,7 +99,7 @@ async fn objection(name: &str, old: &str, new: &str) -> Result<Option<String>, R
     }
 
     // A point release or a mirror hides the source, but the changelog still has it.
-    let file = format!("/usr/share/doc/{name}/changelog.Debian.gz");
+    let file = format!("/usr/share/doc/{}/changelog.Debian.gz", bare(name));
     let read = move || {
         // Minimal images leave it out.
         let packed = path::read(&file)
@@ -94,7 +114,8 @@ async fn objection(name: &str, old: &str, new: &str) -> Result<Option<String>, R
             .map_err(|error| ReadError::Unreadable(format!("{file}: {error}")))
     };
     let changelog = blocking(read).await??.unwrap_or_default();
-    Ok(has_security_fix(&String::from_utf8_lossy(&changelog), old)
+    let changelog = String::from_utf8_lossy(&changelog);
+    Ok(has_security_fix(&changelog, &known.source_version)
         .then(|| format!("the changelog of {name} {new} has a security fix")))
 }
 

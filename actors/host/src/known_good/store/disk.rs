@@ -32,7 +32,7 @@ pub(super) fn load(directory: &Path) -> BTreeMap<String, Entry> {
     let load = |name: String| (name.clone(), load_service(&directory.join(name)));
     names(directory)
         .into_iter()
-        .filter(|name| name != super::objects::DIRECTORY)
+        .filter(|name| name != super::objects::DIRECTORY && name != super::archives::DIRECTORY)
         .map(load)
         .collect()
 }

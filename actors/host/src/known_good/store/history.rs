@@ -20,6 +20,9 @@ pub(super) struct History {
     pub(super) rejections: Vec<(Digest, Timestamp)>,
     /// The changes that restores have undone, newest first.
     pub(super) undone: Vec<(Change, Revert)>,
+    /// The last restores, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) restores: Vec<Change>,
     pub(super) edits: super::edits::Edits,
     /// The good changes that no client has used.
     pub(super) unused: Option<super::unused::Unused>,

@@ -36,6 +36,25 @@ pub(in crate::known_good) enum Need {
     Durable,
 }
 
+/// Checks that the disk of a directory keeps its reserve with `size` more bytes.
+pub(super) fn check_disk(directory: &Path, size: u64, need: Need) -> io::Result<()> {
+    let disk = rustix::fs::statvfs(directory)?;
+    let reserve = match need {
+        Need::Copy => (disk.f_blocks.saturating_mul(disk.f_frsize) / 10)
+            .clamp(RESERVE_BYTES[0], RESERVE_BYTES[1]),
+        Need::Durable => RESERVE_BYTES[0],
+    };
+
+    if disk.f_bavail.saturating_mul(disk.f_frsize) < reserve.saturating_add(size)
+        || disk.f_favail < disk.f_files / 10
+    {
+        return Err(io::Error::other(
+            "the disk of the data directory is nearly full",
+        ));
+    }
+    Ok(())
+}
+
 /// The stored contents. Without a directory, nothing can be stored.
 #[derive(Default)]
 pub struct Objects {
@@ -58,6 +77,11 @@ impl Objects {
     pub fn set_budget(&self, mebibytes: u64) {
         self.budget
             .store(mebibytes.saturating_mul(1 << 20), Ordering::Relaxed);
+    }
+
+    /// Returns that limit in bytes.
+    pub(super) fn budget(&self) -> u64 {
+        self.budget.load(Ordering::Relaxed)
     }
 
     fn path(&self, digest: &Digest) -> io::Result<PathBuf> {
@@ -103,24 +127,9 @@ impl Objects {
             .create(&directory)?;
         let used =
             used.get_or_insert_with(|| self.entries().map(|(_, found)| found.blocks() * 512).sum());
-        let (disk, budget) = (
-            rustix::fs::statvfs(&directory)?,
-            self.budget.load(Ordering::Relaxed),
-        );
-        let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 10)
-            .clamp(RESERVE_BYTES[0], RESERVE_BYTES[1]);
-        let reserve = if need == Need::Copy {
-            reserve
-        } else {
-            RESERVE_BYTES[0]
-        };
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < reserve.saturating_add(size)
-            || disk.f_favail < disk.f_files / 10
-        {
-            return Err(io::Error::other(
-                "the disk of the data directory is nearly full",
-            ));
-        } else if need == Need::Copy && used.saturating_add(size) >= budget {
+        check_disk(&directory, size, need)?;
+        let budget = self.budget();
+        if need == Need::Copy && used.saturating_add(size) >= budget {
             return Err(io::Error::other(format!(
                 "the budget of {} (`snapshot_budget_mib`) is used up",
                 human::size(budget)
