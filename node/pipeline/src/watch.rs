@@ -165,11 +165,13 @@ impl FleetWatch {
     async fn run(self: Arc<Self>) {
         let (mut policy, node) = (Policy::new(Instant::now()), self.deps.consensus.node());
         let mut is_disk_full = false;
+        let mut search = disk::Search::default();
         loop {
             let change = self.deps.consensus.next_change();
             let mut view = self.view();
             self.deps.windows.save();
             is_disk_full = self.defer_to_disk_incident(&mut view, is_disk_full);
+            search.update(&mut view, &self.deps.data_dir);
             for effect in policy.on(Instant::now(), now(), &view) {
                 match effect {
                     Effect::Notify(incident) => self.notify(&incident, &view).await,

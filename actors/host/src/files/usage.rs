@@ -16,6 +16,10 @@ pub const SEARCH_BUDGET: Budget = Budget {
     entries: 200_000,
     time: Duration::from_millis(1200),
 };
+/// A file that was written within this time may be what fills its disk.
+const RECENT: Duration = Duration::from_mins(10);
+/// Only this many of the largest files are asked for their age.
+const MAX_DATED_FILES: usize = 100;
 /// Directories that commonly grow. They are searched before the rest of a file system.
 const COMMON_DIRECTORIES: [&str; 9] = [
     "/var/log",
@@ -72,6 +76,29 @@ pub fn search_order(within: &Path, known: impl Iterator<Item = PathBuf>) -> Vec<
     roots.retain(|path| path.starts_with(within) && same_file_system(path, within));
     roots.push(within.to_owned());
     roots
+}
+
+/// Returns the largest file of each directory on the file system of `place`, if it was written
+/// recently, with its size. The largest comes first.
+pub fn recently_written(place: &Path) -> Vec<(PathBuf, u64)> {
+    let above = place.ancestors();
+    let mount = above.take_while(|it| same_file_system(it, place)).last();
+    let roots = search_order(mount.unwrap_or(place), std::iter::empty());
+    recent_in(walk(&roots, SEARCH_BUDGET).directories)
+}
+
+fn recent_in(directories: Vec<Directory>) -> Vec<(PathBuf, u64)> {
+    let largest = |directory: Directory| {
+        let (name, bytes) = directory.largest?;
+        Some((Path::new(&directory.path).join(name), bytes))
+    };
+    let mut files = Vec::from_iter(directories.into_iter().filter_map(largest));
+    files.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+    files.truncate(MAX_DATED_FILES);
+
+    let age = |file: &Path| path::metadata(file).map(|it| super::seconds_since(it.modified()));
+    files.retain(|(file, _)| age(file).is_ok_and(|seconds| seconds <= RECENT.as_secs()));
+    files
 }
 
 fn same_file_system(a: &Path, b: &Path) -> bool {
@@ -217,6 +244,27 @@ mod tests {
         );
         let top = walked.directories.iter().max_by_key(|d| d.bytes);
         assert_eq!(top.unwrap().path, deep.to_string_lossy());
+    }
+
+    #[test]
+    fn a_growing_log_is_found_beside_larger_files_that_rest() {
+        let root = tempfile::tempdir().unwrap();
+        let file = |name, length, age_days| {
+            PathBuf::from(crate::files::create(
+                root.path(),
+                name,
+                &vec![1; length],
+                age_days,
+            ))
+        };
+        file("uploads/film.mp4", 900_000, 2);
+        let logs = [file("log/a.log", 300_000, 0), file("tmp/b", 10_000, 0)];
+
+        let found = recent_in(walk(&[root.path().to_owned()], AMPLE_BUDGET).directories);
+        assert_eq!(
+            Vec::from_iter(found.into_iter().map(|(path, _)| path)),
+            logs
+        );
     }
 
     #[test]

@@ -51,6 +51,8 @@ pub(super) struct View {
     pub(super) stalled: BTreeSet<HostName>,
     /// The free space under the data directory, unless it is unknown or another incident covers it.
     pub(super) free_bytes: Option<u64>,
+    /// While that is too little, the largest files there that were written recently.
+    pub(super) growing_files: Vec<String>,
     /// For each voter, the milliseconds by which this node's clock is ahead of the voter's.
     pub(super) clock_offsets: Vec<Option<i64>>,
     pub(super) archives: Vec<Archive>,
@@ -276,7 +278,7 @@ fn incident(
 fn findings(view: &View, uptime: Duration) -> BTreeMap<FleetFault, Finding> {
     let mut all = vec![
         (FleetFault::QuorumLost, quorum(view)),
-        (FleetFault::DiskFull, disk(view.free_bytes)),
+        (FleetFault::DiskFull, disk(view)),
         (FleetFault::ClockSkew, clock(&view.clock_offsets)),
     ];
     let archives = view.archives.iter();
@@ -376,12 +378,16 @@ fn quorum_reporter(view: &View) -> Option<&HostName> {
     voter.or(other).map(|member| &member.host)
 }
 
-fn disk(free_bytes: Option<u64>) -> Option<Finding> {
-    match free_bytes {
+fn disk(view: &View) -> Option<Finding> {
+    let files = match view.growing_files.join(", ") {
+        none if none.is_empty() => none,
+        files => format!(". Largest files written recently: {files}"),
+    };
+    match view.free_bytes {
         Some(RECOVERED_FREE_BYTES..) => None,
         Some(free @ ..MIN_FREE_BYTES) => Some(Finding::Present(format!(
             "The disk of the data directory has {} MiB free. Without space the node cannot take \
-             leases or write records. Next: free at least {} MiB",
+             leases or write records{files}. Next: free at least {} MiB",
             free >> 20,
             (RECOVERED_FREE_BYTES - free).div_ceil(1 << 20)
         ))),

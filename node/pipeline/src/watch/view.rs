@@ -52,6 +52,7 @@ impl FleetWatch {
             members,
             stalled: self.stalled(),
             free_bytes: ballast::free_space(&self.deps.data_dir),
+            growing_files: vec![],
             clock_offsets: lock(&self.clock_offsets).clone(),
             // Nothing is archived during a rolling upgrade.
             archives: match is_upgraded {

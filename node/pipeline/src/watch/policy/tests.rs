@@ -53,6 +53,7 @@ impl Cluster {
                 members: vec![],
                 stalled: BTreeSet::new(),
                 free_bytes: Some(1 << 30),
+                growing_files: vec![],
                 clock_offsets: vec![Some(0); 3],
                 archives: vec![],
                 undelivered: vec![],
