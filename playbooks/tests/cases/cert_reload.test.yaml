@@ -11,6 +11,10 @@ cases:
   - name: reloads to serve the renewed certificate
     expect: { outcome: runs, steps: [reload] }
 
+  - name: treats the reload as a change while the served one has time left
+    facts: { certificate: { days_left: 45 } }
+    expect: { outcome: runs, steps: [replace_valid_certificate] }
+
   - name: restarts an application that cannot reload once the old one has expired
     facts: { unit: { can_reload: false }, certificate: { days_left: -1 } }
     expect: { outcome: runs, steps: [restart] }

@@ -1,7 +1,7 @@
 defaults:
   service: { name: shop }
   facts:
-    renewal: { expiring: /etc/ssl/shop.pem, job: certbot.service }
+    renewal: { expiring: /etc/ssl/shop.pem, job: certbot.service, is_job_due: true }
 
 cases:
   - name: runs the job
@@ -9,4 +9,8 @@ cases:
 
   - name: does not load a pending edit
     facts: { renewal: { hazard: an edit is pending } }
+    expect: { outcome: declines, because: has_a_job }
+
+  - name: leaves the job to a timer that comes in time
+    facts: { renewal: { is_job_due: false } }
     expect: { outcome: declines, because: has_a_job }
