@@ -4,7 +4,7 @@
 Usage: rotation.py [--print]
 
 With --print, it prints their names and runs nothing. The name of a case outside the gallery begins
-with its suite, as in `core:nats/killed`.
+with its suite, as in `core:nats/bad_edit`.
 """
 
 import hashlib
