@@ -1,11 +1,11 @@
 //! Measures whom the cut of a log would harm: a process that has yet to read it, or Docker.
 
 use super::open::{self, Handle};
-use super::{FileId, read_end};
+use super::{FileId, log_name, read_end};
 use crate::{Optional, ReadError, container, proc, work};
 use hale_model::human::size;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -57,10 +57,14 @@ pub async fn hazards(cuts: &[Cut], patience: Duration) -> Result<Vec<Hazard>, Re
         return Ok(vec![]);
     }
     let mut handles = work::scan("the open files", open::all).await?;
-    handles.retain(|handle| cuts.iter().any(|cut| cut.id == handle.id));
+    handles.retain(|it| {
+        cuts.iter()
+            .any(|cut| cut.id == it.id || is_earlier_part(it, cut))
+    });
 
     let mut of_docker = vec![];
-    for writer in Vec::from_iter(handles.iter().filter(|it| it.writes()).cloned()) {
+    let is_writer = |it: &&Handle| it.writes() && cuts.iter().any(|cut| cut.id == it.id);
+    for writer in Vec::from_iter(handles.iter().filter(is_writer).cloned()) {
         if let Some(hazard) = Box::pin(of_writer(&writer)).await? {
             // That daemon reads without moving its position.
             handles.retain(|it| (it.pid, it.id) != (writer.pid, writer.id));
@@ -96,33 +100,47 @@ async fn of_writer(writer: &Handle) -> Result<Option<Hazard>, ReadError> {
 
 /// Returns a hazard for each descriptor that is behind. This blocks.
 fn of_readers(pids: BTreeSet<i32>, cuts: &[Cut]) -> Result<Vec<Hazard>, ReadError> {
-    let mut found = vec![];
-    for reader in open::of(pids)?.iter().filter(|it| it.follows()) {
-        let Some(cut) = cuts.iter().find(|cut| cut.id == reader.id) else {
-            continue;
-        };
-        if !is_behind(reader, cut) {
-            continue;
-        }
+    let mut readers = open::of(pids)?;
+    readers.retain(Handle::follows);
 
-        let process = proc::of(reader.pid);
-        let name = process
-            .name()
-            .unwrap_or_default()
-            .replace(char::is_control, "?");
-        let unit = process.unit().ok().flatten();
-        let place = unit.unwrap_or_else(|| format!("process {}", reader.pid));
-        found.push(Hazard {
-            id: cut.id,
-            harm: Harm::LosesUnread,
-            text: format!(
-                "{name} ({place}) would lose the {} that it has yet to read of {}",
-                size(reader.unread_bytes),
-                cut.path.display()
-            ),
-        });
+    let mut found = vec![];
+    for cut in cuts {
+        let has_opened = |pid| readers.iter().any(|it| (it.pid, it.id) == (pid, cut.id));
+        for reader in &readers {
+            if reader.id == cut.id && is_behind(reader, cut) {
+                found.push(loss(reader.pid, reader.unread_bytes, cut));
+            }
+
+            // A shipper that stalled before a rotation has all of the new log before it.
+            if reader.unread_bytes > 0 && is_earlier_part(reader, cut) && !has_opened(reader.pid) {
+                found.push(loss(reader.pid, cut.bytes, cut));
+            }
+        }
     }
     Ok(found)
+}
+
+/// Returns whether a descriptor is for a file that had the log's name until a rotation.
+fn is_earlier_part(handle: &Handle, cut: &Cut) -> bool {
+    let name = log_name::before_rotation(&handle.path).unwrap_or(&handle.path);
+    handle.id != cut.id && cut.path == Path::new(name)
+}
+
+fn loss(pid: i32, bytes: u64, cut: &Cut) -> Hazard {
+    let process = proc::of(pid);
+    let name = process.name().unwrap_or_default();
+    let unit = process.unit().ok().flatten();
+    let text = format!(
+        "{name} ({}) would lose the {} that it has yet to read of {}",
+        unit.unwrap_or_else(|| format!("process {pid}")),
+        size(bytes),
+        cut.path.display()
+    );
+    Hazard {
+        id: cut.id,
+        harm: Harm::LosesUnread,
+        text: text.replace(char::is_control, "?"),
+    }
 }
 
 /// Returns whether a reader has not reached what was the end, or has fallen behind the part that is
@@ -177,5 +195,27 @@ mod tests {
                 "at {position} of {bytes}, keeping {kept_bytes}"
             );
         }
+    }
+
+    #[test]
+    fn a_reader_that_is_still_in_the_rotated_file_has_yet_to_read_the_new_one() {
+        let root = tempfile::tempdir().unwrap();
+        let mut reader = File::open(create(root.path(), "shop.log.1", b"one\n", 0)).unwrap();
+        let count = |name| {
+            let path = create(root.path(), name, b"two\nsix\n", 0);
+            let metadata = fs::metadata(&path).unwrap();
+            let cut = Cut {
+                path: path.into(),
+                id: (metadata.dev(), metadata.ino()),
+                bytes: 8,
+                kept_bytes: 4,
+            };
+            of_readers([std::process::id() as i32].into(), &[cut])
+                .unwrap()
+                .len()
+        };
+        assert_eq!(["shop.log", "mail.log"].map(count), [1, 0]);
+        reader.seek(SeekFrom::End(0)).unwrap();
+        assert_eq!(count("shop.log"), 0);
     }
 }
