@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 /// The pause between two searches. The page follows within 30 s.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
-const MAX_NAMED_FILES: usize = 2;
+const MAX_NAMED_FILES: usize = 3;
 /// A smaller file is not worth naming.
 const MIN_NAMED_BYTES: u64 = 8 << 20;
 
