@@ -1,14 +1,22 @@
-summary: Check that all clients or the team's check fail, and that nothing that was measured rules out a restart.
+summary: Check that all clients or the team's check fail, and that no measurement rules out a restart.
 steps:
-  # A check program of a proxy is usually about its upstreams.
   - name: nothing_is_at_stake
     type: condition
     timeout: 7s
-    condition: >-
-      has(facts.stack) && facts.stack.loses_nothing && facts.stack.all_work &&
-      (facts.stack.fails_all_clients || facts.stack.has_not_reconnected || !facts.service.is_proxy &&
-      incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical']))
-    reason: It still serves, holds data or has changed, or a service that it needs is failing.
+    condition: has(facts.stack) && facts.stack.loses_nothing && facts.stack.all_work
+    reason: It holds data or has changed, or a service that it needs is failing.
+  # A check program of a proxy is usually about its upstreams.
+  - name: is_failing
+    type: value
+    timeout: 7s
+    values:
+      by_clients: has(facts.stack) && (facts.stack.fails_all_clients || facts.stack.has_not_reconnected)
+      by_url: has(facts.health) && facts.health.check in ['http', 'https'] && facts.health.?status.orValue(0) >= 500
+      by_program: >-
+        !facts.service.is_proxy &&
+        incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical'])
+    expect: result.by_clients || result.by_url || result.by_program
+    reason: It still serves, and no check of the team says otherwise.
   - name: cause_allows_restart
     type: condition
     condition: >-

@@ -46,14 +46,6 @@ pre_execution_checks:
     condition: >-
       facts.worker.?request.?peer_is_available.orValue(true)
     reason: A new process would wait for the same server.
-  - { name: before, type: value, values: { wakeups: facts.worker.wakeups } }
-  - { name: watch, type: command, when: checks.before.wakeups > 0, argv: [sleep, "12"], timeout: 30s }
-  - { name: after, type: facts, retries: 2, fail_action: escalate }
-  - name: does_not_poll
-    type: condition
-    fail_action: escalate
-    condition: facts.worker.wakeups == checks.before.wakeups
-    reason: It keeps waking from a timer, as a worker does that waits for the end of a pause.
 
 steps:
   - name: restart

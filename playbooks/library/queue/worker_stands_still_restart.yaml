@@ -59,6 +59,7 @@ diagnose:
 pre_execution_checks:
   - use: is_application
     with: { protected: "${params.keeps_data}" }
+  - use: worker_is_not_paused
   - name: period
     type: value
     values:

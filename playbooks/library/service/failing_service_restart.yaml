@@ -26,7 +26,7 @@ diagnose:
 
 pre_execution_checks:
   - { use: stack_may_be_restarted, name: recheck }
-  - { use: check_still_fails, when: "!facts.stack.fails_all_clients && !facts.stack.has_not_reconnected" }
+  - { use: check_still_fails, when: "facts.?health.?is_up.orValue(true)" }
   - { use: may_restart, when: has(facts.unit) }
 
 steps:

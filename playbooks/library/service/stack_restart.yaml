@@ -35,7 +35,7 @@ diagnose:
 
 pre_execution_checks:
   - { use: stack_may_be_restarted, name: recheck }
-  - { use: check_still_fails, when: "!facts.stack.fails_all_clients && !facts.stack.has_not_reconnected" }
+  - { use: check_still_fails, when: "facts.?health.?is_up.orValue(true)" }
   - name: stack
     type: value
     values: { names: "facts.stack.restartable + [service.name]" }

@@ -44,9 +44,9 @@ cases:
     results: { journal_shows_no_pause: { lines: [consumer paused by an operator] } }
     expect: { outcome: declines, because: journal_shows_no_pause }
 
-  - name: respects a rate limit
-    results: { is_not_backing_off: { lines: ["HTTP 429 from the mail provider"] } }
-    expect: { outcome: declines, because: is_not_backing_off }
+  - name: leaves a rate limit in the log to the team's consent
+    facts: { log: { lines: ["HTTP 429 from the mail provider"] } }
+    expect: { outcome: runs, steps: [restart] }
 
   - name: does not restart while a peer is unreachable
     results: { waits_for_no_failed_peer: { blocked_on: ["10.0.0.5:25"] } }

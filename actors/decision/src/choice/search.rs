@@ -2,6 +2,7 @@
 //!
 //! When probes refute the top-ranked candidates, others move up and are probed in the next round.
 
+use super::table::Fault;
 use super::{Choice, Chooser, Findings, Observer};
 use crate::catalogue::Entry;
 use crate::confidence::{self, ProbeStatus};
@@ -170,13 +171,19 @@ impl<'a, O: Observer> Chooser<'a, O> {
         Ok(choice)
     }
 
-    /// Returns whether a match is worth less than a restart: it needs approval, and only the text
-    /// connects this built-in playbook for another product to a service that serves nothing.
+    /// Returns whether a match is worth less than the restarts of the last row.
     pub(super) fn yields_to_restart(&self, choice: &Choice<'_>) -> bool {
+        // Only the text connects a built-in playbook for another product to this service.
         let is_foreign = |entry: &Entry| !entry.is_custom && !applies(entry, self.situation.query);
-        self.situation.diagnosis.serves_nothing
+        let is_foreign_guess = self.situation.diagnosis.serves_nothing
             && choice.decision.route == Route::Ask
-            && choice.entry.is_some_and(is_foreign)
+            && choice.entry.is_some_and(is_foreign);
+
+        // Errors that blame nothing are a measured cause, and a restart is its remedy.
+        let is_weaker =
+            choice.decision.route != Route::Execute || choice.entry.is_some_and(Entry::is_restart);
+        let is_erroring = self.situation.shows(Fault::Cause(Kind::Erroring));
+        is_foreign_guess || is_erroring && is_weaker && !self.exclusions.has_restarted()
     }
 
     /// Returns findings that rule out the excluded playbooks.

@@ -119,27 +119,28 @@ impl Guards<'_> {
 
     /// Describes a pause that only the service knows of, and that the steps would end by replacing it.
     async fn paused_worker(&self, steps: &Steps<'_>) -> Reading<String> {
+        // Each target comes with whether a step is known to end it, which a script may not do.
         let mut targets = vec![];
         for step in steps.certain.iter().chain(&steps.possible) {
             if step.action.runs_a_script(self.env) {
-                targets.push(Target::Service);
+                targets.push((Target::Service, false));
             }
             for effect in step.effects(self.env) {
                 if let Effect::Restart(target) | Effect::Stop(target) = effect {
-                    targets.push(target);
+                    targets.push((target, true));
                 }
             }
         }
         targets.dedup();
 
-        for target in &targets {
+        for (target, is_ended) in &targets {
             let subject = self.subject(target).await?;
             let is_needless = subject.chosen.as_ref().is_some_and(Vec::is_empty);
             if is_needless || subject.keeps_running() {
                 continue;
             }
             let facts = self.facts_with_unit(&subject);
-            if Box::pin(work::pause::refuses_requests(&facts)).await? {
+            if *is_ended && Box::pin(work::pause::refuses_requests(&facts)).await? {
                 let name = &subject.name;
                 return Ok(Some(format!(
                     "{name} responds with status 503, so it may have been switched off"

@@ -355,7 +355,4 @@ pub struct Habits {
     pub longest_start_ms: Option<u64>,
     /// The response time of its health check.
     pub response_ms: Option<u64>,
-    /// Whether it has been seen to have a client.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_clients: bool,
 }

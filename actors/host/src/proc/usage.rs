@@ -228,6 +228,20 @@ pub(crate) fn standstill(pid: i32) -> Result<Standstill, ReadError> {
     })
 }
 
+/// Returns whether a process's main thread sleeps, and it handles a signal that means only what a
+/// program makes of it. A worker that such a signal has quieted waits like this.
+pub(crate) fn sleeps_for_a_signal(pid: i32) -> Result<bool, ReadError> {
+    // Bit N-1 stands for signal N: USR1, USR2 and TSTP.
+    const USER_SIGNALS: u64 = (1 << 9) | (1 << 11) | (1 << 19);
+
+    let call = Call::of(pid, pid).if_visible()?;
+    if !call.is_some_and(|call| call.channel.contains("nanosleep")) {
+        return Ok(false);
+    }
+    let status: super::Status = file::parsed(&super::of(pid).path("status"))?;
+    Ok(status.sigcgt & USER_SIGNALS != 0)
+}
+
 /// The system call in which a thread waits.
 struct Call {
     channel: String,

@@ -76,7 +76,9 @@ pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadE
 /// Describes a standstill of a worker that is not known to be a deadlock. This blocks.
 fn of_threads(pids: &[i32]) -> Result<Option<&'static str>, ReadError> {
     let all = proc::each(pids, usage::standstill)?;
-    let sign = if all.contains(&Standstill::None) {
+    let sign = if proc::each(pids, usage::sleeps_for_a_signal)?.contains(&true) {
+        Some("it sleeps, and handles a signal that may have quieted it")
+    } else if all.contains(&Standstill::None) {
         None
     } else if all.contains(&Standstill::UntilSignal) {
         Some("it waits, and handles a signal that may resume it")
@@ -166,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn only_threads_that_no_signal_can_wake_are_deadlocked() {
+    fn only_a_worker_that_a_signal_can_wake_may_be_paused() {
         let thread = "threading.Thread(target=event.wait).start()";
         let handler = "signal.signal(signal.SIGUSR2, lambda *_: event.set())";
         let both = format!("{thread}; {handler}");
@@ -186,7 +188,9 @@ mod tests {
             ),
             (thread, "event.wait()", false),
             (server, "event.wait()", false),
-            (handler, "time.sleep(600)", false),
+            (handler, "time.sleep(600)", true),
+            (&format!("{handler}; {server}"), "time.sleep(600)", false),
+            ("", "time.sleep(600)", false),
             ("", "signal.pause()", false),
         ] {
             assert_eq!(may_be_paused(code, wait), expected, "{code}; {wait}");

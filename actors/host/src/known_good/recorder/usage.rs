@@ -1,8 +1,6 @@
-//! Learns how large a service usually is, and whether it has clients.
+//! Learns how large a service usually is.
 
 use super::Recorder;
-use crate::known_good::Snapshot;
-use crate::served;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -33,11 +31,9 @@ impl Usage {
 
 impl Recorder {
     pub(super) async fn sample_usage(&mut self) {
-        let Ok(Some(latest)) = self.store.latest(&self.service) else {
+        if !matches!(self.store.latest(&self.service), Ok(Some(_))) {
             return;
-        };
-        let mut has_clients =
-            latest.habits.has_clients || served::has_clients(self.service.as_str());
+        }
 
         let usage = &mut self.usage;
         if usage
@@ -52,21 +48,6 @@ impl Recorder {
                 self.store
                     .set_usual_memory(&self.service, usage.add(memory.bytes));
             }
-
-            // A client that stays connected leaves no request or closed connection.
-            if !has_clients && !latest.listens.is_empty() && usage.sizes.len() > 2 {
-                has_clients = matches!(facts.process().await, Ok(Some(own)) if own.clients > 0);
-            }
-        }
-
-        if has_clients
-            && !latest.habits.has_clients
-            && let Ok(Some(latest)) = self.store.latest(&self.service)
-        {
-            let mut next = Snapshot::clone(&latest);
-            next.habits.has_clients = true;
-            self.store
-                .adopt(&self.service, next, Default::default(), vec![]);
         }
     }
 }
