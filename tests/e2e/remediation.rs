@@ -2,6 +2,7 @@
 
 mod autonomy;
 mod connection_pool;
+mod consent;
 mod deploys;
 mod embeddings;
 mod experimental;

@@ -14,7 +14,7 @@ use std::time::Duration;
 pub struct Service {
     /// The loopback port.
     pub port: u16,
-    /// The marker file. While it exists, every response is 503.
+    /// The marker file. While it exists, every response is 503, or 500 if the file says so.
     pub broken: PathBuf,
     requests: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
@@ -47,7 +47,7 @@ impl Service {
                     return;
                 }
                 if let Ok(stream) = stream {
-                    respond(stream, marker.exists());
+                    respond(stream, std::fs::read_to_string(&marker).ok().as_deref());
                     answered.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -85,17 +85,17 @@ impl Service {
     }
 }
 
-fn respond(stream: TcpStream, is_broken: bool) {
+fn respond(stream: TcpStream, marker: Option<&str>) {
     stream.set_read_timeout(Some(Duration::from_secs(1))).ok();
     let mut reader = BufReader::new(&stream);
     let mut line = String::new();
     while reader.read_line(&mut line).is_ok_and(|n| n > 2) {
         line.clear();
     }
-    let (status, body) = if is_broken {
-        ("503 Service Unavailable", "broken\n")
-    } else {
-        ("200 OK", "ok\n")
+    let (status, body) = match marker {
+        None => ("200 OK", "ok\n"),
+        Some("500") => ("500 Internal Server Error", "broken\n"),
+        Some(_) => ("503 Service Unavailable", "broken\n"),
     };
     let length = body.len();
     write!(
