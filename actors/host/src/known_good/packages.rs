@@ -6,12 +6,15 @@ mod keeper;
 
 pub use keeper::PackageKeeper;
 
+use super::snapshot::changed_at;
 use super::{Snapshot, layout};
 use crate::ReadError;
 use crate::facts::Tool;
+use hale_model::Timestamp;
 use hale_model::change::{Change, Part};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The file that dpkg replaces whenever a package changes.
@@ -234,6 +237,21 @@ pub(super) fn files_of(name: &str) -> BTreeSet<PathBuf> {
         BTreeSet::from_iter(text.unwrap_or_default().lines().map(PathBuf::from))
     };
     &read("list") - &read("conffiles")
+}
+
+/// Returns the files of a snapshot whose package dpkg has unpacked again or removed since a time,
+/// whatever its version is. This blocks.
+pub(super) fn touched_since(known: &Snapshot, at: Timestamp) -> Vec<PathBuf> {
+    let is_touched = |label: &str| {
+        let name = label.split(' ').next().unwrap_or_default();
+        match crate::path::metadata(format!("/var/lib/dpkg/info/{name}.list")) {
+            Ok(list) => changed_at(&list) > at,
+            Err(error) => error.kind() == ErrorKind::NotFound,
+        }
+    };
+    let owned = known.owners.iter().flatten();
+    let touched = owned.filter(|(_, label)| is_touched(label));
+    touched.map(|(file, _)| file.clone()).collect()
 }
 
 #[cfg(test)]

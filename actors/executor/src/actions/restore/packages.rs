@@ -41,7 +41,7 @@ pub(super) async fn switch(
     let mut argv = Vec::from_iter(APT.split(' '));
     argv.extend((!wanted.iter().any(apt::is_removal)).then_some("--no-remove"));
     argv.push("--");
-    argv.extend(wanted.iter().map(|(_, source)| source.as_str()));
+    argv.extend(apt::arguments(wanted));
     attempt.execute(&argv).await
 }
 

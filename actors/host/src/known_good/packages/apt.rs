@@ -70,6 +70,15 @@ pub fn is_removal((package, _): &(String, String)) -> bool {
     !package.contains('=')
 }
 
+/// Returns the arguments of `apt-get install` for such entries. A file comes with its package's name,
+/// because apt takes files alone for no attempt to repair an unfinished upgrade, and refuses them.
+pub fn arguments(wanted: &[(String, String)]) -> impl Iterator<Item = &str> {
+    wanted.iter().flat_map(|(package, source)| {
+        let name = source.starts_with('/').then_some(package.as_str());
+        [source.as_str()].into_iter().chain(name)
+    })
+}
+
 /// Simulates an installation, which is given as in [`Goal::Packages`](crate::known_good::Goal::Packages).
 /// Returns the packages that apt would remove besides, all of which are `dispensable`.
 ///
@@ -79,8 +88,7 @@ pub async fn simulate(
     wanted: &[(String, String)],
     dispensable: &[String],
 ) -> Result<Vec<String>, String> {
-    let sources = wanted.iter().map(|(_, source)| source.as_str());
-    let argv = Vec::from_iter(SIMULATION.split(' ').chain(sources));
+    let argv = Vec::from_iter(SIMULATION.split(' ').chain(arguments(wanted)));
     let runner = Runner::isolated()
         .timeout(TIMEOUT)
         .max_output_bytes(MAX_PLAN_BYTES);

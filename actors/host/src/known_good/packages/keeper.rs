@@ -4,6 +4,7 @@
 use super::{Package, apt};
 use crate::facts::blocking;
 use crate::known_good::{Snapshot, Store};
+use crate::systemd;
 use hale_model::ServiceName;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -30,7 +31,7 @@ impl PackageKeeper {
             wanted.extend(known.builds.values().flatten().cloned());
         }
         let delay = match self.retry {
-            _ if !rustix::process::geteuid().is_root() => return,
+            _ if !rustix::process::geteuid().is_root() || !systemd::is_booted() => return,
             _ if wanted != self.wanted => MIN_RETRY_DELAY,
             Some((at, delay)) if at.elapsed() >= delay => (delay * 2).min(MAX_RETRY_DELAY),
             _ => return,

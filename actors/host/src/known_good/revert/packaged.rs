@@ -6,10 +6,12 @@ use super::upgrade::Upgrade;
 use super::{Goal, Revert};
 use crate::container::{self, Engine};
 use crate::facts::{Facts, blocking};
+use crate::known_good::tree::MAX_DEPLOY_PERIOD;
 use crate::known_good::{Snapshot, layout, packages, versions};
 use hale_model::change::{Change, Part, State};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 /// An image brings its own command, variables and user.
 const OF_IMAGE: [&str; 4] = [
@@ -49,6 +51,27 @@ async fn of_image(facts: &Facts, latest: &Snapshot) -> Result<Revert, String> {
     })
 }
 
+/// Drops the ways to undo what dpkg has done without a new version: a reinstallation, or a removal.
+async fn leave_to_dpkg(changes: &[Change], latest: &Arc<Snapshot>, ways: &mut [Vec<Revert>]) {
+    for (change, ways) in changes.iter().zip(ways) {
+        if change.part != Part::Release || change.state == State::Good || ways.is_empty() {
+            continue;
+        }
+
+        // An edit long after dpkg's work is not dpkg's.
+        let since = latest.started_at.max(change.at.minus(MAX_DEPLOY_PERIOD));
+        let known = Arc::clone(latest);
+        let touched = blocking(move || packages::touched_since(&known, since)).await;
+        if touched
+            .iter()
+            .flatten()
+            .any(|file| file.starts_with(&change.subject))
+        {
+            ways.clear();
+        }
+    }
+}
+
 impl Revert {
     /// Returns the packages that it replaces, in the form of [`Goal::Packages`].
     pub fn replaced_packages(&self) -> &[(String, String)] {
@@ -63,9 +86,11 @@ impl Revert {
     pub(crate) async fn add_packaged(
         facts: &Facts,
         changes: &[Change],
-        latest: &Snapshot,
+        latest: &Arc<Snapshot>,
         ways: &mut [Vec<Self>],
     ) -> Option<String> {
+        leave_to_dpkg(changes, latest, ways).await;
+
         let is_open = |subject: &str| {
             changes
                 .iter()
