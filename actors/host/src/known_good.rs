@@ -36,7 +36,7 @@ mod watch;
 
 pub(crate) use layout::{is_code, is_key, is_packaged, is_settings, is_shared, purpose};
 pub use mask::Mask;
-pub use packages::{Package, PackageKeeper, apt};
+pub use packages::{Obstacle, Package, PackageKeeper, apt};
 pub use profile::{Peers, Profile, Profiler};
 pub use recorder::{Recorder, Verdict};
 pub use revert::{Goal, Revert};

@@ -24,6 +24,17 @@ const MAX_FILES: usize = 256;
 const FORMAT: &str = "--showformat=${binary:Package} ${Version} ${Architecture} ${source:Package} \
     ${source:Version} ${db:Status-Want} ${db:Status-Status}\n";
 
+/// Why there is no way back to a package or an image.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Obstacle(String);
+
+impl<T: Into<String>> From<T> for Obstacle {
+    fn from(why: T) -> Self {
+        Self(why.into())
+    }
+}
+
 /// One version of a Debian package.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
@@ -65,7 +76,7 @@ impl Package {
 #[derive(Debug, Clone)]
 pub(super) struct Installed {
     pub(super) package: Package,
-    /// Whether an operator has told apt to leave it alone.
+    /// Whether it is on hold, so that apt must not change it.
     pub(super) is_held: bool,
     is_configured: bool,
 }

@@ -1,6 +1,6 @@
 //! Asks apt which packages it has, and what an installation would do.
 
-use super::{Package, bare};
+use super::{Obstacle, Package, bare};
 use crate::facts::{TIMEOUT, Tool};
 use crate::{ReadError, Runner, path};
 use hale_model::Digest;
@@ -87,7 +87,7 @@ pub fn arguments(wanted: &[(String, String)]) -> impl Iterator<Item = &str> {
 pub async fn simulate(
     wanted: &[(String, String)],
     dispensable: &[String],
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, Obstacle> {
     let argv = Vec::from_iter(SIMULATION.split(' ').chain(arguments(wanted)));
     let runner = Runner::isolated()
         .timeout(TIMEOUT)
@@ -97,7 +97,7 @@ pub async fn simulate(
 
     match output.exit {
         Some(0) => side_effects(&output.stdout, wanted, dispensable),
-        _ => Err(refusal(&output.stdout, &output.stderr)),
+        _ => Err(refusal(&output.stdout, &output.stderr).into()),
     }
 }
 
@@ -115,7 +115,7 @@ fn side_effects(
     plan: &str,
     wanted: &[(String, String)],
     dispensable: &[String],
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, Obstacle> {
     let is_wanted = |name: &str| {
         let mut names = wanted.iter().filter_map(|(one, _)| one.split('=').next());
         names.any(|own| bare(own) == bare(name))
@@ -128,9 +128,9 @@ fn side_effects(
             ["Remv", name, _] if dispensable.iter().any(|own| bare(own) == bare(name)) => {
                 removed.push(name.to_owned());
             }
-            ["Remv", name, _] => return Err(format!("apt would have to remove {name}")),
+            ["Remv", name, _] => return Err(format!("apt would have to remove {name}").into()),
             ["Inst", name, old] if old.starts_with('[') => {
-                return Err(format!("apt would have to replace {name} too"));
+                return Err(format!("apt would have to replace {name} too").into());
             }
             _ => {}
         }
@@ -156,11 +156,13 @@ mod tests {
             Ok(vec!["depot-data".into()])
         );
         assert_eq!(
-            judge("Remv reports [1.1]").unwrap_err(),
+            judge("Remv reports [1.1]").unwrap_err().to_string(),
             "apt would have to remove reports"
         );
         assert_eq!(
-            judge("Inst reports [1.1] (1.2 stable [all])").unwrap_err(),
+            judge("Inst reports [1.1] (1.2 stable [all])")
+                .unwrap_err()
+                .to_string(),
             "apt would have to replace reports too"
         );
     }

@@ -1,7 +1,7 @@
 //! Copies the packages with which services work, while they can still be had. A repository drops a
 //! version when it gets the next, and apt deletes its downloads.
 
-use super::{Package, apt};
+use super::{Obstacle, Package, apt};
 use crate::facts::blocking;
 use crate::known_good::{Snapshot, Store};
 use crate::systemd;
@@ -46,7 +46,7 @@ impl PackageKeeper {
         for package in &current {
             let gap = Box::pin(keep(store, package, &current)).await.err();
             is_complete &= gap.is_none();
-            store.set_package_gap(package, gap);
+            store.set_package_gap(package, gap.map(|why| why.to_string()));
         }
         self.retry = (!is_complete).then(|| (Instant::now(), delay));
         self.wanted = wanted;
@@ -54,13 +54,17 @@ impl PackageKeeper {
 }
 
 /// Copies a package from apt's cache or a repository. The error says why there is no way back to it.
-async fn keep(store: &Store, package: &Package, current: &BTreeSet<Package>) -> Result<(), String> {
+async fn keep(
+    store: &Store,
+    package: &Package,
+    current: &BTreeSet<Package>,
+) -> Result<(), Obstacle> {
     if store.package_file(package).is_some() {
         return Ok(());
     }
-    let failed = |error: &dyn std::fmt::Display| uncopied(package, &error.to_string());
+    let failed = |error: &dyn std::fmt::Display| Obstacle(uncopied(package, &error.to_string()));
 
-    // The size is known in advance, so nothing is downloaded in vain.
+    // The size is known in advance, so a package that does not fit is not downloaded.
     let cached = apt::cached(package);
     let (size, digest) = match &cached {
         Some(file) => (

@@ -6,6 +6,7 @@ use super::upgrade::Upgrade;
 use super::{Goal, Revert};
 use crate::container::{self, Engine};
 use crate::facts::{Facts, blocking};
+use crate::known_good::packages::Obstacle;
 use crate::known_good::tree::MAX_DEPLOY_PERIOD;
 use crate::known_good::{Snapshot, layout, packages, versions};
 use hale_model::change::{Change, Part, State};
@@ -21,7 +22,7 @@ const OF_IMAGE: [&str; 4] = [
     versions::IMAGE.1,
 ];
 
-async fn of_image(facts: &Facts, latest: &Snapshot) -> Result<Revert, String> {
+async fn of_image(facts: &Facts, latest: &Snapshot) -> Result<Revert, Obstacle> {
     // A unit would create its container again with the new image.
     let own = crate::facts::container::in_place_of_unit(facts)
         .await
@@ -97,7 +98,7 @@ impl Revert {
                 .any(|change| change.subject == subject && change.state != State::Good)
         };
         let mut obstacle = None;
-        let mut set = |is_part: &(dyn Fn(&Change) -> bool + Sync), way: Result<Self, String>| {
+        let mut set = |is_part: &(dyn Fn(&Change) -> bool + Sync), way: Result<Self, Obstacle>| {
             for (_, ways) in changes
                 .iter()
                 .zip(&mut *ways)
@@ -105,7 +106,7 @@ impl Revert {
             {
                 *ways = Vec::from_iter(way.clone().ok());
             }
-            obstacle = way.err();
+            obstacle = way.err().map(|why| why.to_string());
         };
 
         if is_open(versions::PACKAGE.1) {

@@ -1,7 +1,7 @@
 //! Plans the return of upgraded Debian packages and their siblings, as far as apt agrees.
 
 use crate::facts::blocking;
-use crate::known_good::packages::{self, Installed, Package, apt};
+use crate::known_good::packages::{self, Installed, Obstacle, Package, apt};
 use crate::known_good::revert::upgrade::Upgrade;
 use crate::known_good::versions::{self, Upgraded};
 use crate::known_good::{Goal, Revert, Snapshot, Store};
@@ -18,7 +18,7 @@ pub(super) async fn revert(
     store: &Store,
     latest: &Snapshot,
     upgraded: &[Upgraded],
-) -> Result<Revert, String> {
+) -> Result<Revert, Obstacle> {
     let installed = packages::installed().await;
     let installed = installed.map_err(|_| "Hale restores only packages that dpkg lists")?;
 
@@ -27,7 +27,7 @@ pub(super) async fn revert(
     for one in upgraded {
         let found = differences(&one.known, latest.builds.get(&one.known), &installed)?;
         let Some([Some(old), Some(new)]) = found.get(one.name()) else {
-            return Err(format!("{} is no longer installed", one.name()));
+            return Err(format!("{} is no longer installed", one.name()).into());
         };
         Box::pin(upgrade.add_package(old, new, one.at)).await;
         all.extend(found);
@@ -54,7 +54,7 @@ fn differences(
     label: &str,
     recorded: Option<&Vec<Package>>,
     installed: &[Installed],
-) -> Result<BTreeMap<String, Versions>, String> {
+) -> Result<BTreeMap<String, Versions>, Obstacle> {
     let (name, version) = label.split_once(' ').unwrap_or((label, ""));
     let Some(own) = installed.iter().find(|one| one.package.name == name) else {
         return Ok(BTreeMap::new());
@@ -76,7 +76,7 @@ fn differences(
 
     let mut held = installed.iter().filter(|one| one.is_held);
     match held.find(|one| all.contains_key(&one.package.name)) {
-        Some(one) => Err(format!("{} is on hold", one.package.name)),
+        Some(one) => Err(format!("{} is on hold", one.package.name).into()),
         None => Ok(all),
     }
 }
@@ -101,7 +101,7 @@ fn presumed(own: &Package, version: &str, installed: &[Installed]) -> Vec<Packag
 async fn sides(
     store: &Store,
     all: &BTreeMap<String, Versions>,
-) -> Result<[Vec<(String, String)>; 2], String> {
+) -> Result<[Vec<(String, String)>; 2], Obstacle> {
     // A reversal is rare, so it does not matter yet whether a repository has the current version.
     let current = |new: &Package| {
         let source = local_file(store, new).unwrap_or_else(|| new.argument());
@@ -124,9 +124,9 @@ async fn sides(
             (None, None) => {}
             (None, Some(_)) => {
                 let label = old.label();
-                return Err(format!(
-                    "{label} is in no repository or cache, and Hale has no copy"
-                ));
+                return Err(
+                    format!("{label} is in no repository or cache, and Hale has no copy").into(),
+                );
             }
         }
     }
@@ -155,7 +155,7 @@ fn local_file(store: &Store, package: &Package) -> Option<String> {
 }
 
 /// Returns the argument with which apt installs a package, if it can.
-async fn source(store: &Store, package: &Package) -> Result<Option<String>, String> {
+async fn source(store: &Store, package: &Package) -> Result<Option<String>, Obstacle> {
     if let Some(file) = local_file(store, package) {
         return Ok(Some(file));
     }
@@ -178,7 +178,7 @@ mod tests {
         libnginx2:amd64 2-1 amd64 nginx 2-1 install installed\n\
         curl 2-1 amd64 curl 2-1 install installed\n";
 
-    fn compare(before: Option<&str>, after: &str) -> Result<Vec<String>, String> {
+    fn compare(before: Option<&str>, after: &str) -> Result<Vec<String>, Obstacle> {
         let recorded = before.map(|listed| {
             Vec::from_iter(packages::parse(listed).into_iter().map(|one| one.package))
         });
@@ -214,7 +214,7 @@ mod tests {
     fn a_held_sibling_prevents_the_return() {
         let held = AFTER.replace("all nginx 2-1 install", "all nginx 2-1 hold");
         assert_eq!(
-            compare(Some(BEFORE), &held).unwrap_err(),
+            compare(Some(BEFORE), &held).unwrap_err().to_string(),
             "nginx-common is on hold"
         );
     }
