@@ -53,7 +53,7 @@ pub struct TeamCheck {
     pub name: String,
     /// Whether it is a program. Otherwise it is a URL.
     pub is_program: bool,
-    /// Whether its latest result is an outage.
+    /// Whether its latest 2 results are outages.
     pub is_failing: bool,
 }
 

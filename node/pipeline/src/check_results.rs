@@ -25,6 +25,8 @@ struct ServiceChecks {
     failing: BTreeMap<SeriesKey, Timestamp>,
     /// Those of them that only warn.
     warning: BTreeSet<SeriesKey>,
+    /// Those of them whose previous result was an outage too.
+    confirmed: BTreeSet<SeriesKey>,
     /// When each check last passed.
     passed: BTreeMap<SeriesKey, Timestamp>,
     /// The last batch after which no check was failing.
@@ -63,7 +65,13 @@ impl CheckResults {
         let mut all = lock(&self.0);
         for (service, sample, has_passed) in results(samples) {
             let (checks, check) = (all.entry(service.clone()).or_default(), &sample.series);
-            match !has_passed && sample.value == WARNING {
+            let is_warning = !has_passed && sample.value == WARNING;
+            let was_outage = checks.failing.contains_key(check) && !checks.warning.contains(check);
+            match was_outage && !has_passed && !is_warning {
+                true => checks.confirmed.insert(check.clone()),
+                false => checks.confirmed.remove(check),
+            };
+            match is_warning {
                 true => checks.warning.insert(check.clone()),
                 false => checks.warning.remove(check),
             };
@@ -92,11 +100,7 @@ impl CheckResults {
     }
 
     /// Returns a service's checks that report an outage, each with the time of its latest result.
-    pub(super) fn outages(
-        &self,
-        service: &ServiceName,
-        now: Timestamp,
-    ) -> Vec<(SeriesKey, Timestamp)> {
+    fn outages(&self, service: &ServiceName, now: Timestamp) -> Vec<(SeriesKey, Timestamp)> {
         let all = lock(&self.0);
         let Some(checks) = all.get(service) else {
             return vec![];
@@ -110,6 +114,20 @@ impl CheckResults {
                 !checks.warning.contains(check) && now.since(*at) < MAX_FAILURE_AGE
             })
             .collect()
+    }
+
+    /// Returns a service's checks that have reported an outage twice in a row.
+    pub(super) fn confirmed(&self, service: &ServiceName, now: Timestamp) -> Vec<SeriesKey> {
+        let outages = self
+            .outages(service, now)
+            .into_iter()
+            .map(|(check, _)| check);
+        let all = lock(&self.0);
+        let is_confirmed = |check: &SeriesKey| {
+            all.get(service)
+                .is_some_and(|own| own.confirmed.contains(check))
+        };
+        outages.filter(is_confirmed).collect()
     }
 
     /// Names the check program or database sensor that has reported an outage last. The verdict
@@ -239,6 +257,16 @@ mod tests {
             results.observe(at(12), &state(value));
             assert_eq!(results.failing_sensor(&shop(), at(13)), None, "{value}");
         }
+    }
+
+    #[test]
+    fn an_outage_is_confirmed_by_2_critical_results_in_a_row() {
+        let (results, at) = (CheckResults::default(), Timestamp::from_secs(10));
+        let counts = [2.0, 0.0, 1.0, 2.0, 2.0, 1.0].map(|state| {
+            results.observe(at, &[up("check.state", state)]);
+            results.confirmed(&shop(), at).len()
+        });
+        assert_eq!(counts, [0, 0, 0, 0, 1, 0]);
     }
 
     #[test]

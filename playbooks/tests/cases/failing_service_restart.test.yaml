@@ -2,7 +2,7 @@ defaults:
   service: { name: shop }
   facts:
     service: { is_proxy: false }
-    health: { status: 502 }
+    health: { check: clients, is_up: false, status: 502 }
     stack: { loses_nothing: true, all_work: true, fails_all_clients: true, has_not_reconnected: false, restartable: [prices] }
     cause: { kind: unknown, restart: open, is_unexplained: true }
 
@@ -12,7 +12,19 @@ cases:
 
   - name: keeps one that serves some clients
     facts: { stack: { fails_all_clients: false } }
-    expect: { outcome: declines, because: nothing_is_at_stake }
+    expect: { outcome: declines, because: is_failing }
+
+  - name: restarts one that serves some clients if the team's URL fails
+    facts: { stack: { fails_all_clients: false }, health: { check: http } }
+    expect: { outcome: runs, steps: [restart] }
+
+  - name: restarts one whose log only suggests a failing dependency
+    facts: { cause: { kind: dependency_down, is_unexplained: false } }
+    expect: { outcome: runs, steps: [restart] }
+
+  - name: keeps one whose dependency is measured to fail
+    facts: { cause: { kind: dependency_down, restart: blocked } }
+    expect: { outcome: declines, because: cause_allows_restart }
 
   - name: keeps a proxy that passes on errors
     facts: { service: { is_proxy: true } }

@@ -2,7 +2,7 @@ defaults:
   service: { name: shop }
   facts:
     service: { is_proxy: true }
-    health: { status: 502 }
+    health: { check: clients, is_up: false, status: 502 }
     stack: { loses_nothing: true, all_work: true, fails_all_clients: true, has_not_reconnected: false, restartable: [prices] }
     cause: { kind: unknown, restart: open, is_unexplained: true }
 

@@ -148,7 +148,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
             let is_guess = choice
                 .entry
                 .is_some_and(|e| e.name.as_str() == FAILING_RESTART)
-                && self.situation.diagnosis.kind == Some(Kind::None);
+                && self.situation.is_only_reported();
             return (!(is_guess && self.expects_other_remedy())).then_some(choice);
         }
 

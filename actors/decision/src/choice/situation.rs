@@ -1,6 +1,6 @@
 //! Reads the table for one incident: which rows apply, and which playbooks their remedies stand for.
 
-use super::table::{Fault, GENERAL_RESTART, LAST_RESORT, Remedy, Row};
+use super::table::{FAILING_RESTART, Fault, GENERAL_RESTART, LAST_RESORT, Remedy, Row};
 use crate::catalogue::Entry;
 use crate::catalogue::log_pattern::Lines;
 use crate::ranking::evidence::applies;
@@ -97,6 +97,17 @@ impl Situation<'_> {
         diagnosis.calls_for_restart().or(diagnosis.confirmed())
     }
 
+    /// Returns whether a check program fails, and Hale's own checks find no fault.
+    pub(super) fn is_only_reported(&self) -> bool {
+        let mut events = self.incident.events.iter();
+        events.any(|e| e.kind == EventKind::CheckFailed)
+            && !self
+                .incident
+                .events
+                .iter()
+                .any(|e| e.kind == EventKind::HealthCheckFailed)
+    }
+
     /// Returns whether a full disk is the fault. It is not that of a service with another cause.
     fn is_disk_full(&self) -> bool {
         let mut holders = self.incident.holders.iter();
@@ -158,6 +169,10 @@ impl Situation<'_> {
                 !self.entries.iter().any(|e| self.is_own_restart(e))
             }
             Remedy::Restart | Remedy::OwnRestart => self.is_own_restart(entry),
+            // Nor must it if only a check program shows the fault, which may then lie elsewhere.
+            Remedy::Extended(own) if own.name == FAILING_RESTART && self.is_only_reported() => {
+                name == own.name && !self.entries.iter().any(|e| self.is_own_restart(e))
+            }
             Remedy::Extended(extension) => name == extension.name,
             Remedy::LastResort => name == LAST_RESORT,
             Remedy::CustomMatch | Remedy::BestMatch => false,

@@ -5,7 +5,7 @@ use crate::facts::service::Service;
 use crate::facts::text::excerpt;
 use crate::facts::{Facts, log, tool};
 use crate::journal::Query;
-use crate::proc::usage::{self, Standstill};
+use crate::proc::usage::{self, Standstill, Wait};
 use crate::proc::{self, Process, net};
 use crate::unit::state;
 use crate::{ReadError, work};
@@ -44,16 +44,16 @@ pub async fn refuses_requests(facts: &Facts) -> Result<bool, ReadError> {
 /// # Errors
 /// If its processes or its log cannot be read.
 pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadError> {
-    let (main, waiting, is_server) = work::scan("its threads", move || {
+    let (main, waiting, is_quiet) = work::scan("its threads", move || {
         let mut processes = proc::existing(&pids)?;
         processes.retain(Process::is_running);
         processes.sort_by_key(|process| (process.started_ticks, process.pid));
         let pids = Vec::from_iter(processes.iter().map(|process| process.pid));
-        Ok((
-            processes.into_iter().next(),
-            of_threads(&pids)?,
-            listens(&pids)?,
-        ))
+        let is_busy = usage::threads(&pids)?
+            .iter()
+            .any(|t| t.wait == Wait::Running);
+        let is_quiet = !is_busy && !listens(&pids)?;
+        Ok((processes.into_iter().next(), of_threads(&pids)?, is_quiet))
     })
     .await?;
     let Some(main) = main else {
@@ -62,7 +62,7 @@ pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadE
 
     // Infrastructure uses these words for its own parts, as rsyslog does for an action.
     if roles::is_application(&main.name, &main.name)
-        && let Some(line) = announcement(&Box::pin(lines(facts, &main)).await?, is_server)
+        && let Some(line) = announcement(&Box::pin(lines(facts, &main)).await?, is_quiet)
     {
         let mask = crate::known_good::mask(facts).await;
         return Ok(Some(format!(
@@ -125,10 +125,10 @@ async fn lines(facts: &Facts, main: &Process) -> Result<Vec<(Timestamp, String)>
     Ok(lines)
 }
 
-/// Returns the line that announces a pause, unless a later one ends it. A server gets signals to
-/// reopen its logs, and shows by its responses whether it works.
-fn announcement(lines: &[(Timestamp, String)], is_server: bool) -> Option<&str> {
-    let is_pause = |text: &str| PAUSED.matches(text) || !is_server && SIGNALED.matches(text);
+/// Returns the line that announces a pause, unless a later one ends it. A signal counts only for a
+/// worker that `is_quiet`, because a server gets signals to reopen its logs.
+fn announcement(lines: &[(Timestamp, String)], is_quiet: bool) -> Option<&str> {
+    let is_pause = |text: &str| PAUSED.matches(text) || is_quiet && SIGNALED.matches(text);
     let mut texts = lines.iter().map(|(_, text)| text.as_str());
     let latest = texts.rfind(|text| is_pause(text) || RESUMED.matches(text))?;
 
@@ -209,7 +209,7 @@ mod tests {
                 .iter()
                 .map(|t| (Timestamp::default(), (*t).to_owned()));
             let lines = Vec::from_iter(lines);
-            assert_eq!(announcement(&lines, true).is_some(), expected, "{texts:?}");
+            assert_eq!(announcement(&lines, false).is_some(), expected, "{texts:?}");
         }
     }
 
@@ -227,8 +227,8 @@ mod tests {
                 .iter()
                 .map(|t| (Timestamp::default(), (*t).to_owned()));
             let lines = Vec::from_iter(lines);
-            assert_eq!(announcement(&lines, false).is_some(), expected, "{texts:?}");
-            assert_eq!(announcement(&lines, true), None, "{texts:?}");
+            assert_eq!(announcement(&lines, true).is_some(), expected, "{texts:?}");
+            assert_eq!(announcement(&lines, false), None, "{texts:?}");
         }
     }
 }

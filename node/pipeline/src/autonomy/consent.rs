@@ -16,14 +16,14 @@ impl Context {
         service: Option<&ServiceName>,
     ) -> Terms {
         let mut terms = self.levels(|levels| levels.terms(playbook, service));
-        let outages = service.map(|name| self.checks.outages(name, now()));
+        let outages = service.map(|name| self.checks.confirmed(name, now()));
         for check in &mut terms.checks {
             let metric = if check.is_program {
                 "check.state"
             } else {
                 "health.up"
             };
-            check.is_failing = outages.iter().flatten().any(|(series, _)| {
+            check.is_failing = outages.iter().flatten().any(|series| {
                 let mut names = series.labels.get("check").into_iter();
                 series.metric.as_str() == metric && names.any(|name| *name == check.name)
             });

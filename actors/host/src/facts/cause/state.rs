@@ -94,8 +94,8 @@ fn is_silent(kind: Kind, evidence: &Evidence) -> bool {
     if is_down(evidence) {
         return evidence.unit.as_ref().is_none_or(|unit| unit.is_failed);
     }
-    // The clients that have used up a limit are still being served.
-    if kind == Kind::ResourceLimit {
+    // The clients that have used up a limit are still being served, and a dependency may return.
+    if matches!(kind, Kind::ResourceLimit | Kind::DependencyDown) {
         return false;
     }
 
@@ -149,7 +149,7 @@ mod tests {
             (measured(Kind::CrashLoop), &looping, [false, true, false]),
             (measured(Kind::None), &idle, [true, false, false]),
             (measured(Kind::None), &running, [false; 3]),
-            (hint(Kind::DependencyDown), &idle, [true, false, false]),
+            (hint(Kind::DependencyDown), &idle, [false; 3]),
             (measured(Kind::DependencyDown), &idle, [false, false, true]),
         ];
         for (at, (mut cause, evidence, expected)) in rows.into_iter().enumerate() {

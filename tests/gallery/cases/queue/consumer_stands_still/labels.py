@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """labels publish | consume | depth: the users of the queue, in plain AMQP 0-9-1."""
-import os, signal, socket, struct, sys, time
+import os, socket, struct, sys, time
 s = socket.create_connection(("127.0.0.1", 5672)); f = s.makefile("rb")
 def short(b): return bytes([len(b)]) + b
 def frame(kind, channel, b): s.sendall(struct.pack(">BHI", kind, channel, len(b)) + b + b"\xce")
@@ -23,12 +23,13 @@ if sys.argv[1] == "publish":
         body = b"%d" % n
         send(1, 60, 40, b"\0\0\0" + Q + b"\0"); frame(2, 1, struct.pack(">HHQHB", 60, 0, len(body), 0x1000, 2)); frame(3, 1, body)
         time.sleep(0.05)
-# The signal stands for a call to the printer that never returns.
-stuck = []
-signal.signal(signal.SIGUSR1, lambda *_: stuck.append(1))
+# The file stands for a call to the printer that never returns.
+JAM = "/var/lib/labels/jam"
 call(1, 60, 10, struct.pack(">IHB", 0, 10, 0)); call(1, 60, 20, b"\0\0" + Q + short(b"p") + b"\0" + NONE)
 while True:
     tag = read()[6:14]; read(); body = read()
-    while stuck: time.sleep(60)
+    if os.path.exists(JAM):
+        os.unlink(JAM)
+        while True: time.sleep(60)
     with open("/var/lib/labels/printed", "ab") as out: out.write(body + b"\n")
     send(1, 60, 80, tag + b"\0")

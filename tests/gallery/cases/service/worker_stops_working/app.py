@@ -1,13 +1,12 @@
-"""Records a pulse until it gets SIGUSR1."""
+"""Records a pulse until it finds the file /run/last-job."""
 
 import pathlib
-import signal
-import threading
 import time
 
-is_done = threading.Event()
-signal.signal(signal.SIGUSR1, lambda *_: is_done.set())
-while not is_done.wait(0.5):
+last_job = pathlib.Path("/run/last-job")
+while not last_job.exists():
     pathlib.Path("/run/pulse").touch()
+    time.sleep(0.5)
+last_job.unlink()
 while True:
     time.sleep(1)
