@@ -34,7 +34,8 @@ impl Guards<'_> {
             return Ok(());
         }
 
-        for (_, subject) in affected.iter().filter(|(effect, _)| ends(effect)) {
+        // A stack ends with the failing service, whose consent would cover the rest of it.
+        for (_, subject) in affected.iter().rev().filter(|(effect, _)| ends(effect)) {
             let reading = Box::pin(self.unconsented_end(subject)).await;
             self.apply(&subject.name, "may be restarted", reading)?;
         }
