@@ -22,7 +22,7 @@ pub(crate) use launcher::named_in;
 pub use launcher::{is_health_check_unit, launched_by_units};
 pub use podman::monitors as podman_monitors;
 pub use replacement::Replacement;
-pub use state::{Container, Health, State};
+pub use state::{Container, Forward, Health, State};
 
 use crate::facts::Target;
 use crate::{Optional, ReadError, proc};

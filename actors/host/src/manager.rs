@@ -1,22 +1,27 @@
-//! The programs that run services: systemd, the container engines, Supervisor, pm2 and a user's
-//! own systemd.
+//! One interface for whatever runs a service: systemd, an init script, a container engine,
+//! Supervisor, pm2, a user's own systemd, or a person.
 
 mod ending;
 mod exits;
 mod find;
+mod listeners;
 mod pm2;
+mod process;
 mod revival;
 mod supervisor;
+mod units;
 mod user_units;
 
 pub use find::{Daemon, daemons};
+pub use listeners::{Listeners, reachable};
+pub use process::{ByHand, CLOCK_MARGIN, PORTS as BY_HAND_PORTS, endpoint};
 pub use revival::Saved;
 #[cfg(any(test, fuzzing))]
 pub(crate) use {pm2::parse as parse_pm2, supervisor::parse as parse_supervisor};
 
-use crate::container::{self, Reference};
+use crate::container::{self, Container, Forward, Reference};
 use crate::facts::Target;
-use crate::{ReadError, belonging, path, proc, work};
+use crate::{Optional, ReadError, belonging, path, work};
 use hale_model::Timestamp;
 use std::io::{Error, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -39,9 +44,9 @@ pub enum State {
     Starting,
     /// It exited without an error.
     Finished,
-    /// It was stopped on request.
+    /// It was stopped on request, or waits to be started.
     Stopped,
-    /// It has no process.
+    /// It has no process. Of one that was started by hand, nothing records why.
     #[default]
     Down,
     /// It fails after each start.
@@ -69,23 +74,21 @@ pub struct Status {
     pub is_enabled: bool,
     /// Whether it has exited, and its manager has no restart pending.
     pub is_left_down: bool,
+    /// The ports that its engine publishes, if it is a container.
+    pub forwards: Vec<Forward>,
 }
 
-/// A program that starts and stops services.
-trait Manager {
-    /// Reads the state of a service.
-    async fn status(&self, name: &str) -> Result<Status, ReadError>;
-}
-
-/// A service with its manager.
+/// A service with its runtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Managed {
-    /// A systemd unit.
+    /// A systemd unit, or an init script through the unit that systemd generates for it.
     Unit(String),
     /// A Docker or Podman container.
     Container(Reference),
     /// A program by its name.
     Program(Supervisor, String),
+    /// A process that was started by hand, or by something that Hale does not know.
+    Process(ByHand),
 }
 
 /// A manager of programs, as the setting `manager` names it.
@@ -100,8 +103,14 @@ pub enum Supervisor {
 }
 
 impl Managed {
-    /// Returns what runs a service with these settings.
+    /// Returns what runs a service with these settings. Without a manager, a PID file or an address,
+    /// a service is only a name.
     pub fn of(target: &Target) -> Option<Self> {
+        Self::with_manager(target).or_else(|| ByHand::of(target).map(Self::Process))
+    }
+
+    /// Returns the same only for a service that a manager runs.
+    pub fn with_manager(target: &Target) -> Option<Self> {
         let unit = target.text("unit").filter(|_| crate::systemd::is_booted());
         Self::program(target)
             .or_else(|| unit.map(|unit| Self::Unit(unit.into())))
@@ -117,20 +126,70 @@ impl Managed {
     /// Returns the name by which its manager knows it.
     pub fn name(&self) -> &str {
         match self {
-            Self::Unit(name) | Self::Program(_, name) | Self::Container(Reference { name, .. }) => {
-                name
+            Self::Unit(name)
+            | Self::Program(_, name)
+            | Self::Container(Reference { name, .. })
+            | Self::Process(ByHand { name, .. }) => name,
+        }
+    }
+
+    /// Reads its state, processes and logs.
+    ///
+    /// # Errors
+    /// [`ReadError::Absent`] if its container or its manager is gone. Any other error leaves the state
+    /// unknown, as it is for a service on another host.
+    pub async fn status(&self) -> Result<Status, ReadError> {
+        match self {
+            Self::Unit(name) => Box::pin(units::status(name)).await,
+            Self::Container(own) => Status::of_container(Box::pin(own.inspect()).await?).await,
+            Self::Program(manager, name) => manager.status(name).await,
+            Self::Process(own) => {
+                let remote = || ReadError::Unreadable("it runs on another host".into());
+                Box::pin(own.status()).await?.ok_or_else(remote)
             }
         }
     }
 
-    /// Reads its state.
-    pub async fn status(&self) -> Result<Status, ReadError> {
+    /// Returns its processes. For a unit, this starts no program.
+    pub async fn pids(&self) -> Result<Vec<i32>, ReadError> {
         match self {
-            Self::Unit(name) => ControlGroups.status(name).await,
-            Self::Container(found) => Box::pin(found.engine.status(&found.name)).await,
-            Self::Program(manager, name) => manager.status(name).await,
+            Self::Unit(name) => units::pids(name).await,
+            _ => Ok(Box::pin(self.status()).await?.pids),
         }
     }
+
+    /// Returns the addresses at which clients on this host reach it.
+    pub async fn listeners(&self) -> Result<Listeners, ReadError> {
+        let status = match self {
+            Self::Unit(name) => Status::of(name, units::pids(name).await?),
+            _ => Box::pin(self.status()).await?,
+        };
+        work::scan("its sockets", move || status.listeners()).await
+    }
+}
+
+/// Finds the processes, logs and published ports of any service. One that is gone or on another host
+/// has none. The state of a unit shows only whether it has a process, so that no program is started.
+pub async fn locate(target: &Target) -> Result<Status, ReadError> {
+    let by_hand = async |own: Option<ByHand>| match own {
+        Some(own) => Box::pin(own.status()).await,
+        None => Ok(None),
+    };
+    let found = match Managed::of(target) {
+        None => None,
+        Some(Managed::Unit(name)) => Some(Status::of(&name, units::pids(&name).await?)),
+        Some(Managed::Process(own)) => by_hand(Some(own)).await?,
+        Some(program @ Managed::Program(..)) => Box::pin(program.status()).await.optional()?,
+        Some(container @ Managed::Container(_)) => match Box::pin(container.status()).await {
+            Err(error @ ReadError::TimedOut(_)) if ByHand::of(target).is_none() => {
+                return Err(error);
+            }
+            // Without access to the engine, its port still shows whether the service runs.
+            Err(_) => by_hand(ByHand::of(target)).await?,
+            Ok(status) => Some(status),
+        },
+    };
+    Ok(found.unwrap_or_default())
 }
 
 /// Returns whether an exit has outlasted the moment at which a manager restarts a program. Supervisor
@@ -146,56 +205,27 @@ where
     has_exited().await
 }
 
-/// systemd, as far as its control groups show. That starts no program.
-struct ControlGroups;
-
-impl Manager for ControlGroups {
-    async fn status(&self, name: &str) -> Result<Status, ReadError> {
-        let unit = name.to_owned();
-        let read = move || Ok(belonging::without_sessions(&unit, proc::in_unit(&unit)?));
-        Ok(Status::of(name, work::scan("its processes", read).await?))
-    }
-}
-
-impl Manager for Option<container::Engine> {
-    async fn status(&self, name: &str) -> Result<Status, ReadError> {
-        let container = Reference {
-            engine: *self,
-            name: name.into(),
-        }
-        .inspect()
-        .await?;
-        Ok(Status::of(
-            name,
-            work::scan("its processes", move || container.pids()).await?,
-        ))
-    }
-}
-
-impl Manager for Supervisor {
-    async fn status(&self, name: &str) -> Result<Status, ReadError> {
-        let found = self
-            .programs()
-            .await?
-            .into_iter()
-            .find(|program| program.name == name);
-        // An operator has removed it.
-        let mut status = found.unwrap_or(Status {
-            state: State::Stopped,
-            ..Status::of(name, vec![])
-        });
-        Box::pin(self.explain_end(&mut status)).await;
-
-        let leaders = status.pids;
-        status.pids = work::scan("its processes", move || {
-            belonging::without_unit(None, leaders)
-        })
-        .await?;
-        Ok(status)
-    }
-}
-
 impl Status {
+    /// Converts a container, and finds its processes.
+    pub async fn of_container(container: Container) -> Result<Self, ReadError> {
+        use container::State::{Created, Exited, Paused, Restarting, Running, Stopping};
+        let state = match container.state {
+            Running => State::Running,
+            _ if container.is_crash_looping => State::Looping,
+            Restarting => State::Starting,
+            Exited if container.is_job => State::Finished,
+            Exited if !container.was_stopped => State::Down,
+            Created | Exited | Paused | Stopping => State::Stopped,
+        };
+        let status = Self {
+            state,
+            forwards: container.forwards.clone(),
+            ..Self::of(&container.name, vec![])
+        };
+        let pids = work::scan("its processes", move || container.pids()).await?;
+        Ok(Self { pids, ..status })
+    }
+
     /// Keeps only the processes and files of a manager's account, because a manager can claim anything.
     fn restrict_to(&mut self, uid: u32) {
         self.pids
@@ -236,6 +266,27 @@ impl Supervisor {
     /// Lists its programs with their main processes. It is [`ReadError::Absent`] if it does not run.
     pub async fn programs(&self) -> Result<Vec<Status>, ReadError> {
         Ok(self.list().await?.0)
+    }
+
+    async fn status(&self, name: &str) -> Result<Status, ReadError> {
+        let found = self
+            .programs()
+            .await?
+            .into_iter()
+            .find(|program| program.name == name);
+        // An operator has removed it.
+        let mut status = found.unwrap_or(Status {
+            state: State::Stopped,
+            ..Status::of(name, vec![])
+        });
+        Box::pin(self.explain_end(&mut status)).await;
+
+        let leaders = status.pids;
+        status.pids = work::scan("its processes", move || {
+            belonging::without_unit(None, leaders)
+        })
+        .await?;
+        Ok(status)
     }
 
     /// Lists the programs, and returns the account that has responded too.

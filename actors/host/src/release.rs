@@ -51,7 +51,7 @@ pub async fn look(facts: &Facts) -> Result<Look, ReadError> {
         Some(unit) => unit.sub_state.starts_with("auto-restart"),
         None => {
             !service.is_running
-                && (Managed::of(target).is_some() || target.text("pid_file").is_some())
+                && (Managed::with_manager(target).is_some() || target.text("pid_file").is_some())
         }
     };
     let failure = health.and_then(|health| Some((health, health.error_message()?.to_owned())));

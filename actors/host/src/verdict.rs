@@ -29,7 +29,7 @@ pub async fn of(facts: &Facts, period: Duration, reported: Option<Verdict>) -> V
 
 /// Returns what the service's manager holds against it.
 pub(crate) async fn of_manager(facts: &Facts) -> Result<Option<Verdict>, ReadError> {
-    Ok(match Managed::of(facts.target()) {
+    Ok(match Managed::with_manager(facts.target()) {
         Some(Managed::Unit(_)) => facts.unit().await?.and_then(of_unit),
         Some(Managed::Container(_)) => (facts.container().await?)
             .filter(|container| !container.is_up())

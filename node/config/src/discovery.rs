@@ -249,7 +249,7 @@ impl Config {
                 .iter_mut()
                 .filter(|c| c.passive && c.service == *service)
             {
-                check.owner = Managed::of(&target);
+                check.owner = Managed::with_manager(&target);
             }
             if facts.get("watch_clients") == Some(&Value::Bool(false)) {
                 continue;

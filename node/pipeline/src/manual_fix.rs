@@ -65,7 +65,7 @@ impl Context {
 
 /// Describes a start in the second half of an outage. An earlier one may have been its cause.
 async fn restart(facts: &Facts, outage: Duration) -> Option<String> {
-    let (name, age) = match Managed::of(facts.target()) {
+    let (name, age) = match Managed::with_manager(facts.target()) {
         Some(Managed::Unit(_)) => {
             // systemd counts only its own restarts. A server may serve before its unit is active.
             let unit = facts.unit().await.ok()??;

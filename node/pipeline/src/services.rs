@@ -116,7 +116,7 @@ impl Context {
     fn without_incident(&self, service: &ServiceName) -> (ServiceVerdict, &'static str) {
         use ServiceVerdict::{Doubtful, Serves, Stopped, Unknown, Works};
         let checks = self.checks.verdict(service);
-        let managed = Managed::of(self.known_good.facts(service).target());
+        let managed = Managed::with_manager(self.known_good.facts(service).target());
         let is_idle = matches!(&managed, Some(Managed::Unit(unit)) if systemd::is_idle(unit));
 
         if is_idle {
@@ -152,7 +152,8 @@ impl Context {
         let Coverage { seen, mut gaps } = Coverage::of(service.as_str())
             .filter(|_| has_watch)
             .unwrap_or_else(|| {
-                let manager = Managed::of(facts.target()).map(|_| "its manager".to_owned());
+                let manager =
+                    Managed::with_manager(facts.target()).map(|_| "its manager".to_owned());
                 let checks = self.checks.get(service).map(|_| "its checks".to_owned());
                 Coverage {
                     seen: manager.into_iter().chain(checks).collect(),

@@ -2,11 +2,9 @@
 
 use super::Guards;
 use crate::actions::process;
-use hale_host::belonging::{self, PidFile};
 use hale_host::container::{Container, Engine, Reference};
-use hale_host::manager::Managed;
 use hale_host::proc::{self, Process, net};
-use hale_host::{Optional, ReadError, facts, systemd, work};
+use hale_host::{Optional, ReadError, facts, manager, systemd};
 use hale_model::ServiceName;
 use hale_playbooks::effects::Target;
 use serde_json::Value;
@@ -46,36 +44,14 @@ impl Subject {
         }
     }
 
-    /// Returns the processes of its unit or service. This blocks.
-    fn service_pids(&self) -> Result<Vec<i32>, ReadError> {
-        if let Some(unit) = &self.unit {
-            return proc::in_unit(unit);
-        }
-        let file = self
-            .config
-            .text("pid_file")
-            .and_then(|f| PidFile::read(f).ok());
-        let listeners = self.port().map_or(Ok(vec![]), net::listeners_on)?;
-        belonging::without_unit(file.as_ref(), net::holders(&listeners)?)
-    }
-
     /// Returns the processes of its unit or service.
     pub(super) async fn pids(&self) -> Result<Vec<i32>, ReadError> {
-        if let Some(program) = Managed::program(&self.config) {
-            return Ok(Box::pin(program.status())
-                .await
-                .optional()?
-                .unwrap_or_default()
-                .pids);
-        }
-        // Without access to the engine, its port still shows whether the service runs.
-        if let Some(reference) = Reference::of(&self.config).filter(|_| self.unit.is_none())
-            && let Ok(container) = reference.inspect().await
-        {
-            return work::scan("its processes", move || container.pids()).await;
-        }
-        let subject = self.clone();
-        work::scan("its processes", move || subject.service_pids()).await
+        // A step may address another unit than the service's own, or none.
+        let mut target = self.config.clone();
+        target
+            .settings
+            .insert("unit".into(), self.unit.clone().into());
+        Ok(Box::pin(manager::locate(&target)).await?.pids)
     }
 
     /// Returns its container, if it has one.

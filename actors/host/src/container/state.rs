@@ -62,6 +62,17 @@ pub enum Health {
     Unhealthy,
 }
 
+/// A port that an engine publishes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Forward {
+    /// Whether it is for TCP, and not for UDP.
+    pub is_tcp: bool,
+    /// The address on the host.
+    pub host: SocketAddr,
+    /// The port in the container.
+    pub inner_port: u16,
+}
+
 /// The service's Docker or Podman container. It applies if the setting `container` names one that
 /// exists, and its engine runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -141,6 +152,9 @@ pub struct Container {
     /// The host's TCP addresses that lead to it, also while it is down.
     #[serde(skip)]
     pub published: BTreeSet<SocketAddr>,
+    /// Its published ports.
+    #[serde(skip)]
+    pub forwards: Vec<Forward>,
     /// Whether it shows that it is meant to keep running.
     #[serde(skip)]
     pub is_server: bool,
@@ -222,10 +236,11 @@ impl Container {
             owner: owner(inspected),
             restart_label: text(&config["Labels"]["hale.restart"]).map(excerpt),
             json_log: log_path.map(PathBuf::from),
-            ports: bindings(inspected).map(|(_, at)| at.port()).collect(),
+            ports: bindings(inspected).map(|own| own.host.port()).collect(),
             published: bindings(inspected)
-                .filter_map(|(is_tcp, at)| is_tcp.then_some(at))
+                .filter_map(|own| own.is_tcp.then_some(own.host))
                 .collect(),
+            forwards: bindings(inspected).collect(),
             definition: Definition::parse(inspected),
             stop_timeout_seconds: config["StopTimeout"]
                 .as_i64()
@@ -416,8 +431,8 @@ fn owner(inspected: &Value) -> Option<String> {
     orchestrator(labels).or(unit).or(pod).map(excerpt)
 }
 
-/// Returns the host's addresses that lead to a container, each with whether it is for TCP.
-fn bindings(inspected: &Value) -> impl Iterator<Item = (bool, SocketAddr)> {
+/// Returns the host's addresses that lead to a container.
+fn bindings(inspected: &Value) -> impl Iterator<Item = Forward> {
     // The first has the ports that the engine chose, but only while the container runs.
     let tables = [
         &inspected["NetworkSettings"]["Ports"],
@@ -432,7 +447,11 @@ fn bindings(inspected: &Value) -> impl Iterator<Item = (bool, SocketAddr)> {
             let port = text(&binding["HostPort"])?.parse::<u16>().ok()?;
             let ip = text(&binding["HostIp"]).and_then(|ip| ip.parse::<IpAddr>().ok());
             let ip = ip.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-            Some((is_tcp, SocketAddr::new(ip, port)))
+            Some(Forward {
+                is_tcp,
+                host: SocketAddr::new(ip, port),
+                inner_port: inner.split('/').next()?.parse().ok()?,
+            })
         })
     })
 }

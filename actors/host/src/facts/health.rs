@@ -111,7 +111,7 @@ impl Check {
             check.position = urls.iter().filter(|url| **url == check.http).count();
             urls.push(check.http.clone());
             check.service = target.text("name").unwrap_or_default().into();
-            check.owner = Managed::of(target);
+            check.owner = Managed::with_manager(target);
             check.unit = target.text("unit").map(str::to_owned);
         }
         checks

@@ -1,6 +1,5 @@
 //! `facts.port`: the TCP port on which the service should listen.
 
-use super::health::Check;
 use super::{Facts, Read, Target, blocking};
 use crate::proc::{self, net};
 use crate::{Optional, ReadError};
@@ -46,7 +45,7 @@ pub struct Holder {
 }
 
 /// Returns the oldest process that has one of the sockets open.
-pub(super) fn oldest_holder(sockets: &[net::TcpSocket]) -> Read<proc::Process> {
+fn oldest_holder(sockets: &[net::TcpSocket]) -> Read<proc::Process> {
     let holders = proc::existing(&net::holders(sockets)?)?.into_iter();
     Ok(holders.min_by_key(|p| (p.started_ticks, p.pid)))
 }
@@ -76,15 +75,7 @@ pub(crate) fn is_own_address(ip: IpAddr) -> bool {
 
 /// Returns the target's port, if it is on this host.
 pub(crate) async fn number(target: &Target) -> Option<u16> {
-    let (host, port) = match target.number("port") {
-        Some(port) => (
-            target.text("host").unwrap_or("localhost").to_owned(),
-            port.try_into().ok()?,
-        ),
-        None => Check::all(target)
-            .iter()
-            .find_map(|check| check.probe()?.endpoint())?,
-    };
+    let (host, port) = crate::manager::endpoint(target)?;
     is_this_host(&host).await.then_some(port)
 }
 

@@ -1,18 +1,14 @@
 //! `facts.service`: which software the service is, and whether it runs.
 
-use super::{Facts, Read, Target, blocking, port};
-use crate::belonging::{self, PidFile};
-use crate::manager::Managed;
-use crate::proc::{self, net};
-use crate::{Optional, ReadError};
+use super::{Facts, Read, Target, blocking};
+use crate::manager::{self, State, Status};
+use crate::{ReadError, proc};
 use hale_model::products::roles::WEB_PROXIES;
 use hale_model::products::{self, PROXY_PROGRAMS, Product};
 use serde::Serialize;
 use std::time::Duration;
 
 const MAX_PIDS: usize = 256;
-/// A process that started this long after a file was written did not write it.
-pub(super) const CLOCK_MARGIN: Duration = Duration::from_secs(2);
 
 /// The service's software and processes. It always applies.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -47,35 +43,13 @@ pub struct Service {
 pub(super) async fn read(facts: &Facts) -> Read<Service> {
     let (target, unit) = (facts.target(), facts.unit().await?);
     let container = super::container::in_place_of_unit(facts).await;
-    let program = match Managed::program(target) {
-        Some(program) => Some(
-            Box::pin(program.status())
-                .await
-                .optional()?
-                .unwrap_or_default(),
-        ),
-        None => None,
+    let status = match container {
+        Some(container) => Box::pin(Status::of_container(container.clone())).await?,
+        None => Box::pin(manager::locate(target)).await?,
     };
-    let port = match (unit, container) {
-        (None, None) if program.is_none() => port::number(target).await,
-        _ => None,
-    };
-    let contained = container.cloned();
     let identity = identify(target);
-    let name = unit.map(|unit| unit.name.clone());
-    let pid_file = target.text("pid_file").map(str::to_owned);
     let mut service = blocking(move || {
-        let listeners = port.map_or(Ok(vec![]), net::listeners_on)?;
-        let mut all = proc::existing(&match name {
-            Some(unit) => proc::in_unit(&unit)?,
-            None => match contained {
-                Some(container) => container.pids()?,
-                None => match &program {
-                    Some(program) => program.pids.clone(),
-                    None => pids_without_unit(pid_file, &listeners)?,
-                },
-            },
-        })?;
+        let mut all = proc::existing(&status.pids)?;
         all.retain(proc::Process::is_running);
         let active: Vec<i32> = all
             .iter()
@@ -84,13 +58,13 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
             .collect();
         let frozen = proc::each(&active, |pid| proc::of(pid).is_frozen())?;
         Ok::<_, ReadError>(Service {
-            is_running: !all.is_empty() || !listeners.is_empty(),
+            is_running: !all.is_empty() || status.state == State::Running,
             is_suspended: !all.is_empty()
                 && frozen.len() == active.len()
                 && !frozen.contains(&false),
             age: all.iter().map(proc::Process::elapsed).max(),
             pids: all.iter().map(|p| p.pid).take(MAX_PIDS).collect(),
-            logs: program.unwrap_or_default().logs,
+            logs: status.logs,
             ..identity
         })
     })
@@ -138,18 +112,6 @@ pub(crate) fn identify(target: &Target) -> Service {
         names,
         ..Service::default()
     }
-}
-
-fn pids_without_unit(
-    pid_file: Option<String>,
-    listeners: &[net::TcpSocket],
-) -> Result<Vec<i32>, ReadError> {
-    let file = pid_file.and_then(|path| PidFile::read(path).ok());
-    let named = proc::existing(file.as_ref().map(PidFile::pid).as_slice())?.pop();
-    // A process that started after the file was written only reuses the ID.
-    let file = file.filter(|file| named.is_some_and(|p| p.elapsed() + CLOCK_MARGIN >= file.age()));
-    let holder = port::oldest_holder(listeners)?.map(|p| p.pid);
-    belonging::without_unit(file.as_ref(), Vec::from_iter(holder))
 }
 
 #[cfg(test)]

@@ -260,7 +260,7 @@ pub(super) async fn check_site(
     let survey = with_service(&server.service, |service| service.survey.clone());
     let mut visit = Visit {
         service: server.service.clone(),
-        address: Address::Tcp(survey::reachable(server.address)),
+        address: Address::Tcp(crate::manager::reachable(server.address)),
         context: survey
             .map(|survey| Arc::clone(&survey.context))
             .unwrap_or_default(),

@@ -67,13 +67,8 @@ pub(super) async fn verify(address: SocketAddr, owner: &Managed) -> Result<Socke
     {
         return Err(taken_by(stray, address));
     }
-    let pids = owner
-        .status()
-        .await
-        .optional()
-        .map_err(unreadable)?
-        .unwrap_or_default()
-        .pids;
+    let pids = Box::pin(owner.pids()).await.optional();
+    let pids = pids.map_err(unreadable)?.unwrap_or_default();
     if inode.is_none() && pids.is_empty() {
         return Ok(address);
     }

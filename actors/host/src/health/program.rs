@@ -72,8 +72,9 @@ pub(crate) async fn state(program: &Managed) -> Result<State, ReadError> {
 pub(super) async fn check(program: &Managed) -> Result<(), Failure> {
     let why = match state(program).await {
         Ok(State::Running | State::Starting | State::Finished) => return Ok(()),
-        Ok(State::Stopped) => "it was stopped".into(),
-        Ok(State::Down) => "its process is gone".into(),
+        // Any other service is asked about only if a reboot has left it down.
+        Ok(State::Stopped) if matches!(program, Managed::Program(..)) => "it was stopped".into(),
+        Ok(State::Stopped | State::Down) => "its process is gone".into(),
         Ok(State::Looping) => "it fails after each start".into(),
         Err(ReadError::Absent(why)) => why,
         Err(error) => return Err(Failure::new(FailureKind::Other, error)),

@@ -77,7 +77,7 @@ fn instance(process: &Value) -> Option<Status> {
         ended_at: time("pm_uptime").filter(|_| env["exit_code"] == 0),
         // A restart or a reload on request renews this, and an automatic one does not.
         requested_at: time("created_at"),
-        is_enabled: false,
+        ..Status::default()
     })
 }
 

@@ -5,7 +5,7 @@ pub use procfs::net::TcpState;
 use super::{Descriptor, ProcessDir, file, sock_diag};
 use crate::{Optional, ReadError};
 use procfs::FromReadSI;
-use procfs::net::TcpNetEntries;
+use procfs::net::{TcpNetEntries, UdpNetEntries};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -59,6 +59,27 @@ pub(crate) fn tcp_of(process: ProcessDir) -> Result<Vec<TcpSocket>, ReadError> {
         uid: row.uid,
         inode: row.inode,
     })))
+}
+
+/// Returns the ports that are open in the network namespace of a process, each with whether it is for
+/// TCP. Those on a loopback address are left out, because nothing outside reaches them.
+pub fn open_ports_of(process: ProcessDir) -> Result<Vec<(bool, u16)>, ReadError> {
+    let tcp = tcp_of(process)?.into_iter();
+    let tcp = tcp.filter(|socket| socket.state == TcpState::Listen);
+    let mut open = Vec::from_iter(tcp.map(|socket| (true, socket.local_address)));
+
+    for name in ["net/udp", "net/udp6"] {
+        let table = UdpNetEntries::from_file(process.path(name), procfs::current_system_info());
+        let table = table.map_err(|e| ReadError::procfs("the UDP sockets", e));
+        let rows = table.optional()?.into_iter().flat_map(|table| table.0);
+        let unconnected = rows.filter(|row| row.remote_address.port() == 0);
+        open.extend(unconnected.map(|row| (false, row.local_address)));
+    }
+
+    open.retain(|(_, address)| !address.ip().is_loopback());
+    Ok(Vec::from_iter(
+        open.iter().map(|(is_tcp, at)| (*is_tcp, at.port())),
+    ))
 }
 
 /// Returns the number of open TCP sockets. This costs far less than listing them.

@@ -79,11 +79,14 @@ impl Watch {
     pub fn coverage(&self, others: &[&str], is_proxied: bool) -> Coverage {
         let probes = health::probes(&self.target);
         let proven = answers::proven(self.name());
-        let mut seen = Vec::from_iter(Managed::of(&self.target).map(|managed| match managed {
-            Managed::Unit(_) => "its unit".to_owned(),
-            Managed::Container(_) => "its container".to_owned(),
-            Managed::Program(..) => "its manager".to_owned(),
-        }));
+        let mut seen =
+            Vec::from_iter(
+                Managed::with_manager(&self.target).map(|managed| match managed {
+                    Managed::Unit(_) => "its unit".to_owned(),
+                    Managed::Container(_) => "its container".to_owned(),
+                    _ => "its manager".to_owned(),
+                }),
+            );
         let is_listed = |probe: &&Probe| {
             let port = probe.endpoint().map(|(_, port)| port);
             let is_proven = port.is_some() && proven.iter().any(|(own, _)| *own == port);

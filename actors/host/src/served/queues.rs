@@ -59,8 +59,8 @@ struct Worker {
 impl Worker {
     /// Updates its processes, and returns whether they have done anything since the last call.
     async fn has_worked(&mut self) -> Result<bool, ReadError> {
-        if let Some(managed) = Managed::of(&self.target) {
-            self.pids = Box::pin(managed.status()).await?.pids;
+        if let Some(managed) = Managed::with_manager(&self.target) {
+            self.pids = Box::pin(managed.pids()).await?;
         }
         if self.pids.is_empty() {
             return Err(ReadError::Absent("it has no process".into()));

@@ -6,11 +6,11 @@ use super::logs::{self, Tail};
 use super::requests::{Requests, is_slow};
 use super::worker::{self, Worker};
 use super::{Finding, Rates, SERVICES, TTL, is_down, is_explained, line, signs};
-use crate::facts::{Target, port};
+use crate::ReadError;
+use crate::facts::Target;
 use crate::health::{Failure, FailureKind, answers};
-use crate::manager::{Managed, Status};
+use crate::manager::{self, Status};
 use crate::proc::{self, Descriptor, Process, net, usage};
-use crate::{ReadError, belonging, work};
 use hale_model::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -93,26 +93,14 @@ impl Watch {
         });
         let is_due = has_ended || self.inspection.is_none_or(|(_, due)| Instant::now() >= due);
         is_due.then_some(())?;
-        if let Some(managed) = Managed::of(&self.target) {
-            // A manager that is too slow to respond says nothing about a restart.
-            let status = Box::pin(managed.status()).await;
-            if let (Err(ReadError::TimedOut(_)), Some((_, due))) = (&status, &mut self.inspection) {
-                *due = Instant::now() + TTL;
-                return None;
-            }
-            return Some(status.unwrap_or_default());
+
+        // A manager that is too slow to respond says nothing about a restart.
+        let status = Box::pin(manager::locate(&self.target)).await;
+        if let (Err(ReadError::TimedOut(_)), Some((_, due))) = (&status, &mut self.inspection) {
+            *due = Instant::now() + TTL;
+            return None;
         }
-        let port = port::number(&self.target).await;
-        let find = move || {
-            port.map_or(Ok(vec![]), |port| {
-                belonging::without_unit(None, net::holders(&net::listeners_on(port)?)?)
-            })
-        };
-        let pids = work::scan("its processes", find).await.unwrap_or_default();
-        Some(Status {
-            pids,
-            ..Status::default()
-        })
+        Some(status.unwrap_or_default())
     }
 
     /// Reads the logs and publishes the finding. `status` is from [`Self::prepare`]. This blocks.

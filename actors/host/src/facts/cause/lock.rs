@@ -2,10 +2,10 @@
 
 use super::evidence::Evidence;
 use super::{Cause, Kind};
-use crate::facts::service::CLOCK_MARGIN;
 use crate::facts::text::Pattern;
 use crate::facts::{Read, Target};
 use crate::files::open;
+use crate::manager::CLOCK_MARGIN;
 use crate::{Optional, ReadError, account, proc};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;

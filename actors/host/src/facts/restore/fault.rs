@@ -136,8 +136,8 @@ pub(super) async fn observe(
         health.and_then(|health| health.failure),
     );
     let is_running = service.is_running && !is_looping;
-    let is_visible =
-        Managed::of(facts.target()).is_some() || facts.target().text("pid_file").is_some();
+    let is_visible = Managed::with_manager(facts.target()).is_some()
+        || facts.target().text("pid_file").is_some();
     let is_answer = matches!(
         failure,
         Some(FailureKind::WrongBody | FailureKind::WrongAnswer)
