@@ -64,6 +64,8 @@ class Site:
         # When each request began, whether it passed, and the output of a failed one.
         self.checks: list[tuple[float, bool, str]] = []
         self.loads: list[float] = []
+        # When the host began to reboot, and when it was up again.
+        self.downtime: tuple[float, float] | None = None
         self.neighbours: subprocess.Popen[bytes] | None = None
         self.is_up = threading.Event()
         self.host = Host("field", None, parts, scratch, case.disk)
@@ -137,11 +139,13 @@ class Site:
 
         if self.case.reboot:
             old = Path("/proc", self.host.leader)
+            down = time.time()
             self.shell("systemctl reboot")
             self.is_up.clear()
             wait(lambda: not old.exists(), RUN_TIMEOUT)
             self.disconnect()
             self.connect()
+            self.downtime = (down, time.time())
             self.shell("[ ! -e /case/after-reboot ] || /case/after-reboot", must=True)
 
         complete = time.time()

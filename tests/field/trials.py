@@ -1,10 +1,12 @@
-"""The 2 trials of a case: one with a node, and one with blind restarts and the engineer's fix."""
+"""The trials of a case: with a node, with blind restarts and the engineer's fix, or to record."""
 
 import os
 import sys
 import time
 import tomllib
+from pathlib import Path
 
+from detection import recorder
 from outage import Case
 from stack_host import CHECK_TIMEOUT, RECOVERY_TIMEOUT, RUN_TIMEOUT, Json, Site, wait
 
@@ -44,12 +46,39 @@ def with_hale_and_check(site: Site) -> Json:
     return watch_node(site, config_with_check(site.case))
 
 
-def watch_node(site: Site, config: str) -> Json:
-    """Watches the node alone, and then approves the first announced request that is pending."""
+def start_node(site: Site, config: str) -> None:
+    """Starts the node, and lets it watch the healthy host."""
     site.host.write("/etc/hale/hale.toml", config)
     install = "ln -s /usr/local/bin/hale /usr/bin/; cp /case/hale.service /etc/systemd/system/"
     site.shell(f"{install}; systemctl daemon-reload; systemctl enable --now hale", must=True)
     time.sleep(WARM_UP_PERIOD)
+
+
+def record(site: Site, binary: Path) -> None:
+    """Records the fault for the replay of detection. Nothing repairs it."""
+    recording = recorder.Recorder(site.host, binary)
+    start_node(site, CONFIG + recorder.OBSERVE)
+    if not wait(site.working_since, RECOVERY_TIMEOUT):
+        raise RuntimeError(f"the host failed before its fault: {site.checks[-1]}")
+
+    fault = time.time()
+    complete = site.cause_fault()
+    time.sleep(max(0, complete + recorder.WATCH_PERIOD - time.time()))
+    recording.stop()
+
+    # No node can notice an outage while its host is down.
+    checks = list(site.checks)
+    if site.downtime:
+        down, up = site.downtime
+        later = [check for check in checks if check[0] > up]
+        checks = [*(check for check in checks if check[0] < down), (up, *later[0][1:]), *later]
+        fault = up if all(passed for at, passed, _ in checks if fault < at < down) else fault
+    recording.save(f"field/{site.case.name}", checks, fault)
+
+
+def watch_node(site: Site, config: str) -> Json:
+    """Watches the node alone, and then approves the first announced request that is pending."""
+    start_node(site, config)
     seen: Json = {"discovered": site.shell("hale discover")[1], "began": time.time()}
     if not wait(site.working_since, RECOVERY_TIMEOUT):
         raise RuntimeError(f"the host failed before its fault: {site.checks[-1]}")

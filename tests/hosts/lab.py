@@ -8,6 +8,7 @@ import json
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,9 @@ from pathlib import Path
 from host import ROOT, Host, wait_for
 from receivers import Receivers, say
 from traffic import Traffic, status
+
+sys.path.append(str(ROOT / "tests"))
+from detection import recorder
 
 CLONE_NEWNET = 0x40000000
 SUBNET = "10.77.0"
@@ -54,6 +58,7 @@ class Lab(contextlib.ExitStack):
         super().__init__()
         self.parts, self.hosts, self.problems = parts, [], []
         self.is_excusable = True
+        self.recording = None
 
     def start(self, web_hosts=2, config="", set_up="/case/set-up-web"):
         """Starts `db` and `web`, and warms up their nodes. Each node also gets `config`."""
@@ -87,6 +92,8 @@ class Lab(contextlib.ExitStack):
         """Starts the node of a single host, with only a signed webhook."""
         self._start_receivers()
         self._install_node(self.db, self.receivers.webhook_config())
+        if recorder.DIRECTORY:
+            self.recording = recorder.Recorder(self.db, self.parts.hale)
         self._start_node(self.db)
 
     def _start_receivers(self):

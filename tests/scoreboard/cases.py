@@ -54,6 +54,13 @@ def jobs(wanted: list[str], evidence: Evidence, runner: Path) -> Iterator[tuple[
             yield f"restart: {name}", partial(play, command, evidence.binary, path)
 
 
+def recording_jobs(wanted: list[str]) -> Iterator[tuple[str, Callable]]:
+    """Yields the trials that record cases for the replay of detection."""
+    recorder = CASES.parents[1] / "detection/record-gallery"
+    for name in wanted:
+        yield name, partial(subprocess.check_call, [recorder, CASES / name, name])
+
+
 def judge(report: dict) -> Trial:
     shift = report["on_call"] or {"requests": [], "harmed_before_approval": False}
     is_harmed = report["score"] == "harmed"

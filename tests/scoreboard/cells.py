@@ -1,5 +1,6 @@
 """Plays and judges the cells of the matrix: each packaged service with each generic fault."""
 
+import contextlib
 import json
 import re
 import shutil
@@ -17,12 +18,14 @@ from matrix.faults import Service
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from decisions import store
+from detection import recorder
 from hosts.host import ROOT, Host, Parts
 
 MATRIX = Path(__file__).resolve().parent / "matrix"
 # A node's circuit breaker allows 6 unattended runs in an hour.
 MAX_CELLS_PER_HOST = 6
 HOST_TIMEOUT = 1800
+GUEST = "NO_COLOR=1 python3 /case/guest.py"
 Cell = tuple[Service, str]
 
 
@@ -43,11 +46,12 @@ def groups(table: list[Service], wanted: list[Cell]) -> Iterator[list[Cell]]:
                 yield sorted(group, key=lambda cell: faults.NAMES.index(cell[1]))
 
 
-def play(group: list[Cell], parts: Parts, directory: Path, with_hale: bool) -> None:
-    plan = {
+@contextlib.contextmanager
+def host_for(group: list[Cell], parts: Parts, settings: dict) -> Iterator[Host]:
+    """Boots a host in which `GUEST` plays the cells."""
+    plan = settings | {
         "services": [asdict(service) for service, _ in group],
         "faults": [fault for _, fault in group],
-        "hale": with_hale,
     }
     with tempfile.TemporaryDirectory(prefix="matrix-") as scratch:
         case = shutil.copytree(MATRIX, Path(scratch, "case"))
@@ -56,9 +60,45 @@ def play(group: list[Cell], parts: Parts, directory: Path, with_hale: bool) -> N
         host = Host("matrix", None, parts, Path(scratch))
         try:
             host.wait_until_booted()
-            ended = host.attempt("NO_COLOR=1 python3 /case/guest.py", timeout=HOST_TIMEOUT)
+            yield host
         finally:
             host.power_off()
+
+
+def record(group: list[Cell], parts: Parts) -> None:
+    """Records each cell of a host for the replay of detection."""
+    settings = {
+        "config": recorder.OBSERVE,
+        "warm_up": recorder.WARM_UP_PERIOD,
+        "watch": recorder.WATCH_PERIOD,
+    }
+    with host_for(group, parts, {"record": settings}) as host:
+        recording = recorder.Recorder(host, parts.hale)
+        ended = host.attempt(GUEST, timeout=HOST_TIMEOUT)
+        if ended.returncode != 0:
+            raise RuntimeError(ended.stderr[-3000:])
+        recording.stop()
+
+    for service, fault in group:
+        seen = json.loads(ended.stdout)[service.name]
+
+        def owns(item: dict, service: Service = service) -> bool:
+            return service.owns({"title": ""} | item)
+
+        recording.save(f"matrix/{service.name}-{fault}", seen["checks"], seen["fault"], owns)
+
+
+def recording_jobs(wanted: list[Cell], parts: Parts) -> Iterator[tuple[str, Callable]]:
+    """Yields as few hosts as possible. A node that only observes trips no circuit breaker."""
+    while wanted:
+        group = list({service.name: (service, fault) for service, fault in wanted}.values())
+        wanted = [cell for cell in wanted if cell not in group]
+        yield " ".join(map(name_of, group)), partial(record, group, parts)
+
+
+def play(group: list[Cell], parts: Parts, directory: Path, with_hale: bool) -> None:
+    with host_for(group, parts, {"hale": with_hale}) as host:
+        ended = host.attempt(GUEST, timeout=HOST_TIMEOUT)
     seen = json.loads(ended.stdout) if ended.returncode == 0 else {"cells": []}
     played, decisions = seen.pop("cells"), store.parse(seen.pop("decisions", ""))
     for one in played:

@@ -4,10 +4,11 @@ import json
 import re
 import time
 from collections.abc import Callable
+from functools import partial
 
 import visitors
 from host import Host, wait_for
-from lab import DEADLINE, DETECTION, RUNNER, Lab
+from lab import DEADLINE, DETECTION, RUNNER, Lab, recorder
 from provider import Provider
 from receivers import say
 from visitors import Visitor
@@ -60,6 +61,7 @@ def mail_under_spam(lab: Lab) -> None:
     since = lab.step("OUTAGE: sshd accepts and never greets, and vsftpd refuses service")
     host.run(f"{HANG_SSH}; {REFUSE_FTP}")
     expect_pages(lab, since, {"ssh": ssh, "vsftpd": ftp})
+    record(lab, "mail_under_spam", since, {"ssh": ssh, "vsftpd": ftp})
 
 
 def site_and_resolver(lab: Lab) -> None:
@@ -96,6 +98,7 @@ def site_and_resolver(lab: Lab) -> None:
     provider.is_broken = True
     host.run("cp /etc/ssl/site/leaf.pem /etc/ssl/site/chain.pem; systemctl reload nginx")
     expect_pages(lab, since, {"unbound": office, "nginx": browser})
+    record(lab, "site_and_resolver", since, {"unbound": office, "nginx": browser})
 
 
 def probes_and_fail2ban(lab: Lab) -> None:
@@ -114,6 +117,8 @@ def probes_and_fail2ban(lab: Lab) -> None:
     learn(lab, [], MAIL_PORTS)
     expect_quiet(lab, [], 0)
     expect_no_match(lab)
+    # No client shows when the outage below begins.
+    record(lab, "probes_and_fail2ban")
 
     lab.step("OUTAGE: Postfix lacks a table, Dovecot its certificate and logins, and sshd hangs")
     host.run("postconf -e smtpd_client_restrictions='check_client_access hash:/etc/postfix/gone'")
@@ -249,6 +254,26 @@ def expect_pages(lab: Lab, since: float, customers: dict[str, Visitor]) -> None:
         )
         for at in pages()[:1]:
             say("--", f"{service} paged {at - failed_at:.0f} s after the first failed client")
+
+
+def record(
+    lab: Lab, name: str, fault: float | None = None, broken: dict[str, Visitor] | None = None
+) -> None:
+    """With HALE_RECORD, saves a recording of each broken service, and one of all the others."""
+    if not lab.recording:
+        return
+    if fault:
+        time.sleep(max(0, fault + recorder.WATCH_PERIOD - time.time()))
+    lab.recording.stop()
+
+    def is_about(prefixes: tuple[str, ...], item: dict) -> bool:
+        return (item["service"] or "").startswith(prefixes)
+
+    for service, customer in (broken or {}).items():
+        checks = [(at, not error) for at, error in customer.results]
+        lab.recording.save(f"quiet/{name}-{service}", checks, fault, partial(is_about, (service,)))
+    others = tuple(broken or {})
+    lab.recording.save(f"quiet/{name}", [], None, lambda item: not is_about(others, item))
 
 
 def matches(host: Host, name: str) -> list[str]:

@@ -22,6 +22,7 @@ Json = dict[str, Any]
 # All periods are in seconds.
 WARM_UP = 45  # more than one collection cycle
 STAGGER = 12  # between the faults of one host
+RECORDING_STAGGER = 2  # the same while nothing is repaired
 SELF_HEALING = 20  # what systemd or a supervisor gets to restart a service
 WATCH = 110  # a collection cycle, the paging deadline and a margin
 RUN = 170  # systemd's stop timeout and a verification
@@ -89,18 +90,18 @@ class Inbox(BaseHTTPRequestHandler):
         pass
 
 
-def start_node() -> None:
+def start_node(config: str, warm_up: float) -> None:
     threading.Thread(
         target=ThreadingHTTPServer(("127.0.0.1", INBOX_PORT), Inbox).serve_forever, daemon=True
     ).start()
     must(
         "mkdir -p /etc/hale; ln -s /usr/local/bin/hale /usr/bin/; cp /case/hale.service /etc/systemd/system/"
     )
-    Path("/etc/hale/hale.toml").write_text(CONFIG)
+    Path("/etc/hale/hale.toml").write_text(config)
     Path("/etc/hale/hale.env").write_text(f"HALE_RECORD_DECISIONS={DECISIONS}\n")
     DECISIONS.touch()
     must("systemctl daemon-reload; systemctl start hale")
-    time.sleep(WARM_UP)
+    time.sleep(warm_up)
 
 
 def api(path: str, key: str) -> list[Json]:
@@ -205,7 +206,8 @@ def cell(plan: Json, client: Client, name: str, delay: float) -> Json:
     }
 
 
-def main(plan: Json) -> Json:
+def start_services(plan: Json) -> list[Client]:
+    """Starts the services, and returns their clients once those are served."""
     services = [Service(**row) for row in plan["services"]]
     for service in services:
         must(service.setup)
@@ -223,9 +225,38 @@ def main(plan: Json) -> Json:
                     1
                 ]
             )
+    return clients
+
+
+def cause(client: Client, name: str, delay: float) -> float:
+    """Causes a fault, and returns when it began."""
+    time.sleep(delay)
+    began, fault = time.time(), faults.of(client.service)[name]
+    must(fault.script)
+    shell(fault.then)
+    return began
+
+
+def record(plan: Json) -> Json:
+    """Causes the faults under a node that only observes, and returns what each client got."""
+    clients, settings = start_services(plan), plan["record"]
+    start_node(CONFIG + settings["config"], settings["warm_up"])
+    delays = [n * RECORDING_STAGGER for n in range(len(clients))]
+    with ThreadPoolExecutor(len(clients)) as pool:
+        times = list(pool.map(cause, clients, plan["faults"], delays))
+
+    time.sleep(settings["watch"])
+    return {c.service.name: {"fault": at, "checks": c.results} for c, at in zip(clients, times)}
+
+
+def main(plan: Json) -> Json:
+    if "record" in plan:
+        return record(plan)
+
+    clients = start_services(plan)
     host: Json = {"started": time.time()}
     if plan["hale"]:
-        start_node()
+        start_node(CONFIG, WARM_UP)
         host["discovered"] = shell("hale discover")[1]
     with ThreadPoolExecutor(len(clients)) as pool:
         stagger = STAGGER if plan["hale"] else 2
