@@ -2,8 +2,8 @@
 
 use crate::actions::ActionError::{self, Failed};
 use crate::actions::lock;
-use hale_host::Clients;
-use hale_host::facts::{Facts, Target};
+use hale_host::facts::Facts;
+use hale_host::{Clients, Target};
 use hale_model::redact;
 use hale_playbooks::Env;
 use hale_playbooks::facts::{FACTS, FactPaths, target_settings};

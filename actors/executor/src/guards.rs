@@ -573,6 +573,6 @@ fn withdrawal_gate(why: String) -> Gate {
 
 /// Returns the runner for the read-only commands of [`Guards`].
 fn runner(stop: &Stop) -> Runner {
-    let runner = command::runner(stop).timeout(hale_host::facts::TIMEOUT);
+    let runner = command::runner(stop).timeout(hale_host::reading::TIMEOUT);
     runner.max_output_bytes(MAX_OUTPUT_BYTES)
 }

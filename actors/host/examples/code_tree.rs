@@ -1,9 +1,9 @@
 //! Measures the CPU time that an unchanged tree of 50,000 files costs, beside `find` reading the
 //! same metadata.
 
-use hale_host::Clients;
-use hale_host::facts::{Facts, Target};
+use hale_host::facts::Facts;
 use hale_host::known_good::{Recorder, Store, Verdict};
+use hale_host::{Clients, Target};
 use hale_model::{ServiceName, Timestamp};
 use rustix::time::{ClockId, clock_gettime};
 use std::error::Error;

@@ -1,6 +1,7 @@
 //! Host names and `host:port` addresses.
 
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr, UdpSocket};
+use std::time::Duration;
 
 /// Returns whether a text is a host name or an IP address. IPv6 may have brackets and a zone.
 pub fn is_host(host: &str) -> bool {
@@ -31,6 +32,31 @@ pub fn join(host: &str, port: u16) -> String {
 /// Returns whether an error of a connection says that the host's name is unknown.
 pub fn is_lookup_failure(error: &str) -> bool {
     error.contains("failed to lookup address")
+}
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Returns whether a host name or address refers to this host.
+pub(crate) async fn is_this_host(host: &str) -> bool {
+    let host = bare(host);
+    if host == "localhost" {
+        return true;
+    }
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, 0))).await;
+    let mut addresses = found.into_iter().flatten().flatten();
+    addresses.any(|address| is_own_address(address.ip()))
+}
+
+/// Connecting a UDP socket sends nothing. It selects a source address, which for an address of this
+/// host is that address.
+pub(crate) fn is_own_address(ip: IpAddr) -> bool {
+    let any = if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let source = || {
+        let socket = UdpSocket::bind(any)?;
+        socket.connect((ip, 9))?;
+        socket.local_addr()
+    };
+    ip.is_loopback() || ip.is_unspecified() || source().is_ok_and(|source| source.ip() == ip)
 }
 
 #[cfg(test)]

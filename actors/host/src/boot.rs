@@ -2,9 +2,8 @@
 
 pub mod hazard;
 
-use crate::facts::Target;
 use crate::journal::{Entry, Query};
-use crate::{Journal, Runner, Systemd, command, proc, systemd};
+use crate::{Journal, ReadError, Runner, Systemd, Target, command, proc, systemd};
 use std::time::Duration;
 
 /// The setting in which discovery says why a service has not started since a reboot.
@@ -99,6 +98,29 @@ fn ends_with_stop(jobs: &[Entry], unit: &str) -> Option<bool> {
     let mut stops = before.iter().rev().take_while(|job| is_stop(job));
     let is_part_of_shutdown = stops.any(|job| !is_own(job));
     Some(rest.first().is_some_and(is_stop) && !is_part_of_shutdown)
+}
+
+/// The managers that decide on which host a service runs, each with the name of its process.
+const CLUSTER_MANAGERS: [(&str, &str); 7] = [
+    ("pacemaker", "pacemakerd"),
+    ("corosync", "corosync"),
+    ("keepalived", "keepalived"),
+    ("drbd-reactor", "drbd-reactor"),
+    ("patroni", "patroni"),
+    ("repmgrd", "repmgrd"),
+    ("ucarp", "ucarp"),
+];
+
+/// Returns a cluster manager that runs on this host or is enabled. This blocks.
+pub(crate) fn cluster_manager() -> Result<Option<&'static str>, ReadError> {
+    let running = proc::processes()?;
+    let is_present = |(unit, program): &(&str, &str)| {
+        is_enabled(unit) || running.iter().any(|process| process.name == *program)
+    };
+    Ok(CLUSTER_MANAGERS
+        .into_iter()
+        .find(is_present)
+        .map(|(unit, _)| unit))
 }
 
 #[cfg(test)]

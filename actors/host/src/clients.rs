@@ -4,15 +4,16 @@ pub mod mysql;
 pub mod postgres;
 pub mod redis;
 
-use crate::ReadError;
-use crate::facts::Target;
-use crate::health::Request;
+use crate::http::Request;
 use crate::terminal::Terminals;
+use crate::{ReadError, Target};
 use hale_model::port::{Port, port};
 use hale_model::sync::lock;
 use hale_model::{ServiceName, products};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The most rows of a result that are kept.
 pub const MAX_ROWS: usize = 1000;
@@ -249,4 +250,20 @@ fn service(target: &Target) -> Option<ServiceName> {
 fn shortened(message: &str) -> String {
     let message = hale_model::redact::text(message);
     message.chars().take(MAX_MESSAGE_CHARS).collect()
+}
+
+/// Converts the rows of a fixed query.
+pub(crate) fn typed<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<T>, Error> {
+    let rows = serde_json::from_value(rows.into());
+    rows.map_err(|e| Error::Failed(format!("unexpected result: {e}")))
+}
+
+/// Limits the time of a connection attempt or of queries.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let why = || format!("no response within {} s", limit.as_secs());
+    let result = tokio::time::timeout(limit, work).await;
+    result.unwrap_or_else(|_| Err(Error::Connect(Refusal::Timeout, why())))
 }

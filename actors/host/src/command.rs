@@ -3,15 +3,16 @@
 
 mod capture;
 mod group;
+mod search;
 
-use crate::Stop;
-use crate::programs::find_binary;
+use crate::{ReadError, Stop};
 use capture::Capture;
 use futures_util::future::join;
 use group::Group;
 use hale_model::ConfigDuration;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::Pid;
+pub(crate) use search::find_binary;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
@@ -184,7 +185,7 @@ impl Locale {
         let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
         let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
         if self == Self::Inherited {
-            env.extend(crate::account::login_variables());
+            env.extend(crate::login::login_variables());
         }
         env.extend(["PATH", "LANG", "HOME"].into_iter().filter_map(inherited));
         if self == Self::Fixed {
@@ -526,3 +527,13 @@ fn memory_file(bytes: &[u8]) -> io::Result<File> {
 
 #[cfg(test)]
 mod tests;
+
+/// A missing tool does not show that the object of its query is absent.
+impl From<Error> for ReadError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Timeout { .. } => Self::TimedOut(error.to_string()),
+            _ => Self::Unreadable(error.to_string()),
+        }
+    }
+}

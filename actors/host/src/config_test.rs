@@ -11,14 +11,19 @@ mod service;
 
 pub use service::{Service, Verdict, lacking_rights};
 
+use crate::account::Names;
 use crate::belonging::User;
-use crate::command::PATH;
+use crate::command::{PATH, find_binary};
 use crate::path::{Control, Principal};
-use crate::programs::find_binary;
-use crate::{Properties, account::Names};
+use crate::proc::system::stretched;
+use crate::{Output, Properties, ReadError, Target, tool};
 use hale_model::config_test::{name_of, unwrapped};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// Leaves time for the probe that waits for the test.
+const CONFIG_TEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The group of a user ID that has no entry: the kernel's `overflowgid`.
 const NO_GROUP: u32 = 65_534;
@@ -186,6 +191,32 @@ fn names_its_user(argv: &[String]) -> bool {
         }),
     };
     user.is_some_and(|user| !matches!(user, "root" | "0" | "#0"))
+}
+
+/// Returns whether the service's configuration test passes, with its output, if it can run.
+pub(crate) async fn of_target(target: &Target) -> Option<(bool, String)> {
+    let given = target.settings.get("config_test").cloned();
+    let given = given.and_then(|argv| serde_json::from_value::<Vec<String>>(argv).ok());
+    let runner = tool::runner().timeout(stretched(CONFIG_TEST_TIMEOUT));
+    let service = Service::read(target.text("unit"), &target.settings, runner.clone())
+        .await
+        .ok()?;
+    let verdict = service
+        .run(given.filter(|argv| !argv.is_empty()), runner)
+        .await
+        .ok()?;
+    Some((verdict.is_valid?, verdict.output))
+}
+
+/// Returns the output of `chronyd -p`, which prints the configuration.
+pub(crate) async fn chrony_config() -> Result<Output, ReadError> {
+    let test = ConfigTest {
+        argv: vec!["chronyd".into(), "-p".into()],
+        ..ConfigTest::default()
+    };
+    let prepared = Box::pin(test.prepare()).await;
+    let prepared = prepared.map_err(|e| ReadError::Unreadable(e.to_string()))?;
+    Ok(tool::runner().run(&prepared.argv).await?)
 }
 
 #[cfg(test)]

@@ -2,10 +2,11 @@
 
 mod namespaces;
 
-use crate::facts::{self, Facts, blocking};
+use crate::facts::{self, Facts};
+use crate::health::configured;
 use crate::proc::net::{self, TcpSocket, TcpState};
 use crate::proc::{self, unix_diag};
-use crate::{ReadError, container, proxy_config, systemd};
+use crate::{ReadError, blocking, container, proxy_config, systemd};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -113,7 +114,7 @@ async fn describe(
         pids,
         listens,
         is_engine,
-        port: facts::port::number(target).await,
+        port: configured::port(target).await,
         upstreams,
         is_application: (!software.is_proxy || has_scripts) && !software.is_backend,
         ..Connections::default()

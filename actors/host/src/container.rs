@@ -24,8 +24,7 @@ pub use podman::monitors as podman_monitors;
 pub use replacement::Replacement;
 pub use state::{Container, Forward, Health, State};
 
-use crate::facts::Target;
-use crate::{Optional, ReadError, proc};
+use crate::{Optional, ReadError, Target, proc};
 use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -262,5 +261,5 @@ fn not_found(name: &str) -> ReadError {
 }
 
 fn now() -> Timestamp {
-    crate::facts::log::timestamp(SystemTime::now())
+    crate::time::timestamp(SystemTime::now())
 }

@@ -1,6 +1,5 @@
 //! The error of every read of the host.
 
-use crate::command;
 use procfs::ProcError;
 use rustix::io::Errno;
 use std::fmt::Display;
@@ -65,16 +64,6 @@ impl ReadError {
     /// Returns whether the object is known not to exist.
     pub fn is_absent(&self) -> bool {
         matches!(self, Self::Absent(_))
-    }
-}
-
-/// A missing tool does not show that the object of its query is absent.
-impl From<command::Error> for ReadError {
-    fn from(error: command::Error) -> Self {
-        match error {
-            command::Error::Timeout { .. } => Self::TimedOut(error.to_string()),
-            _ => Self::Unreadable(error.to_string()),
-        }
     }
 }
 

@@ -10,8 +10,6 @@
 #[cfg(test)]
 mod reference;
 mod signs;
-pub(crate) mod text;
-pub(crate) mod tool;
 
 pub mod activity;
 pub mod cause;
@@ -62,22 +60,16 @@ pub mod upstreams;
 pub mod worker;
 
 pub use signs::Signs;
-pub use tool::{Tool, journal};
 
-use crate::Clients;
-use crate::ReadError;
 use crate::proc::system::stretched;
+use crate::reading::TIMEOUT;
+use crate::{Clients, ReadError, Target};
 use futures_util::future::{BoxFuture, join_all};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::OnceCell;
-
-/// The limit for reading one fact, including the facts that it depends on. A host with an incident
-/// is often overloaded, so it is generous, and [`stretched`] further while the host is busy.
-pub const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A fact's value, `None` if it does not apply, or why it is unknown.
 pub type Read<T> = Result<Option<T>, ReadError>;
@@ -165,35 +157,6 @@ facts! {
     unit: Unit,
     upstreams: Upstreams,
     worker: Worker,
-}
-
-/// What the facts are about.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Target {
-    /// The service's `name` and settings, overlaid with the playbook's `target`.
-    pub settings: Map<String, Value>,
-    /// The incident as playbooks see it; `null` if there is none.
-    pub incident: Value,
-}
-
-impl Target {
-    /// Returns the target for a service, without an incident.
-    pub fn of_service(name: &hale_model::ServiceName, settings: &BTreeMap<String, Value>) -> Self {
-        let mut target = Self::default();
-        target.settings.extend(settings.clone());
-        target.settings.insert("name".into(), name.as_str().into());
-        target
-    }
-
-    /// Returns a setting that is a non-empty string, such as `unit`.
-    pub fn text(&self, key: &str) -> Option<&str> {
-        self.settings.get(key)?.as_str().filter(|s| !s.is_empty())
-    }
-
-    /// Returns a setting that is a whole number, such as `port`.
-    pub fn number(&self, key: &str) -> Option<u64> {
-        self.settings.get(key)?.as_u64()
-    }
 }
 
 /// The facts about one target at one time.
@@ -289,11 +252,4 @@ async fn bounded<T>(read: BoxFuture<'_, Read<T>>) -> Read<T> {
 
 fn to_json<T: Serialize>(fact: &T) -> Result<Value, ReadError> {
     serde_json::to_value(fact).map_err(|e| ReadError::Malformed(e.to_string()))
-}
-
-/// Runs file system calls on another thread, so that a hung mount cannot block the node.
-pub(crate) async fn blocking<T: Send + 'static>(
-    read: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ReadError> {
-    Ok(tokio::task::spawn_blocking(read).await?)
 }

@@ -2,7 +2,6 @@
 //! must be kept. Every function that is not async blocks. None follows a symbolic link inside a
 //! directory that it scans, or changes a file's access time.
 
-pub mod cutting;
 pub mod holds;
 pub mod log_name;
 pub mod logrotate;

@@ -5,7 +5,7 @@
 
 use crate::config_test::includes;
 use crate::tls::x509::X509;
-use crate::{container, facts, health, known_good, owners, proc, proxy_config, work};
+use crate::{container, dns, health, known_good, log_lines, owners, proc, proxy_config, work};
 use hale_hostile::Parser;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -80,11 +80,11 @@ fn server_output(bytes: &[u8]) {
         crate::manager::parse_supervisor(bytes),
     );
     health::fuzz::feed(bytes);
-    facts::dns::fuzzed(bytes);
+    dns::fuzzed(bytes);
     let _ = X509::parse(bytes);
     let text = String::from_utf8_lossy(bytes);
     known_good::role::fuzzed(&text);
-    let lines = facts::log::lines_within(&text, SystemTime::UNIX_EPOCH, Duration::MAX);
+    let lines = log_lines::lines_within(&text, SystemTime::UNIX_EPOCH, Duration::MAX);
     assert!(lines.iter().all(|line| text.contains(line)));
 }
 

@@ -1,6 +1,7 @@
 //! One attempt of a health check. The sensor and `facts.health` share it, so they always agree.
 
 pub mod answers;
+pub(crate) mod configured;
 mod fitness;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
@@ -11,7 +12,6 @@ mod ownership;
 mod passive;
 mod port;
 pub(crate) mod program;
-mod request;
 mod response;
 
 pub(crate) use fitness::is_unfit;
@@ -19,10 +19,10 @@ pub use fitness::{Unfit, cannot_work, restore_passed};
 pub use http::MAX_SEARCHED_BYTES;
 pub use ownership::take_move;
 pub use passive::Server;
-pub use request::{Access, Options, Request};
 pub use response::status;
 
 use crate::belonging::{PidFile, PidFileError};
+use crate::http::{Access, Request};
 use crate::{Optional, linger, proc};
 use hale_model::ConfigDuration;
 use hale_model::products::Protocol;

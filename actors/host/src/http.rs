@@ -1,6 +1,9 @@
 //! The HTTP client of facts and `http_check` steps. It follows no redirects and uses no proxy.
 
-use crate::health::{Access, Request};
+mod request;
+
+pub use request::{Access, Options, Request};
+
 use crate::linger;
 use hale_http::{Proxy, Roots};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};

@@ -49,8 +49,8 @@ pub use store::objects::{DEFAULT_BUDGET_MIB, Objects};
 pub use store::{Announced, Bar, Rejections, Store};
 pub(crate) use volumes::lost_volume;
 
-use crate::ReadError;
-use crate::facts::{Facts, blocking};
+use crate::facts::Facts;
+use crate::{ReadError, blocking};
 use hale_model::change::{Change, Part, State};
 use hale_model::{ServiceName, Timestamp};
 use running::Running;
@@ -158,5 +158,5 @@ pub async fn mask(facts: &Facts) -> Arc<Mask> {
 }
 
 fn now() -> Timestamp {
-    crate::facts::log::timestamp(SystemTime::now())
+    crate::time::timestamp(SystemTime::now())
 }

@@ -20,8 +20,7 @@ pub use revival::Saved;
 pub(crate) use {pm2::parse as parse_pm2, supervisor::parse as parse_supervisor};
 
 use crate::container::{self, Container, Forward, Reference};
-use crate::facts::Target;
-use crate::{Optional, ReadError, belonging, path, work};
+use crate::{Optional, ReadError, Target, belonging, path, reading};
 use hale_model::Timestamp;
 use std::io::{Error, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -164,7 +163,7 @@ impl Managed {
             Self::Unit(name) => Status::of(name, units::pids(name).await?),
             _ => Box::pin(self.status()).await?,
         };
-        work::scan("its sockets", move || status.listeners()).await
+        reading::scan("its sockets", move || status.listeners()).await
     }
 }
 
@@ -222,7 +221,7 @@ impl Status {
             forwards: container.forwards.clone(),
             ..Self::of(&container.name, vec![])
         };
-        let pids = work::scan("its processes", move || container.pids()).await?;
+        let pids = reading::scan("its processes", move || container.pids()).await?;
         Ok(Self { pids, ..status })
     }
 
@@ -282,7 +281,7 @@ impl Supervisor {
         Box::pin(self.explain_end(&mut status)).await;
 
         let leaders = status.pids;
-        status.pids = work::scan("its processes", move || {
+        status.pids = reading::scan("its processes", move || {
             belonging::without_unit(None, leaders)
         })
         .await?;

@@ -7,8 +7,8 @@ mod attribute;
 mod crontab;
 
 use crate::account::Names;
-use crate::facts::Tool;
 use crate::proc::{self, Process};
+use crate::tool::Tool;
 use crate::{Optional, Properties, ReadError, path, systemd};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

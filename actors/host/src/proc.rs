@@ -1,4 +1,4 @@
-//! The only reader of `/proc` and `/sys`. Everything but [`sockets::all`] blocks.
+//! The only reader of `/proc` and `/sys`. Everything here blocks.
 //!
 //! | To read | Use |
 //! | --- | --- |
@@ -24,9 +24,7 @@ pub mod mounts;
 pub(crate) mod namespace;
 pub mod net;
 mod process;
-pub mod requests;
 pub(crate) mod sock_diag;
-pub mod sockets;
 pub mod sysctl;
 pub mod system;
 pub(crate) mod unix_diag;
@@ -140,4 +138,14 @@ pub fn is_on_host(pid: i32) -> bool {
         let [own, other] = [own(), of(pid)].map(|process| file::link(&process.path(name)).ok());
         other.is_none() || own.is_none() || other == own
     })
+}
+
+/// Returns the visible processes with their command lines.
+pub(crate) fn commands() -> Result<Vec<(Process, String)>, ReadError> {
+    let mut all = vec![];
+    for process in processes()? {
+        let line = of(process.pid).cmdline().if_visible()?;
+        all.extend(line.map(|line| (process, line)));
+    }
+    Ok(all)
 }

@@ -1,9 +1,9 @@
 //! Reads what the watch of a deploy needs to know about a service.
 
-use crate::facts::{Facts, blocking, tool};
+use crate::facts::Facts;
 use crate::health::{FailureKind, answers};
 use crate::manager::Managed;
-use crate::{ReadError, known_good, proc, verdict};
+use crate::{ReadError, blocking, config_test, known_good, proc, verdict};
 use hale_model::diagnosis::Verdict;
 use hale_model::{Timestamp, human, redact};
 use std::time::{Duration, Instant};
@@ -86,7 +86,7 @@ pub async fn look(facts: &Facts) -> Result<Look, ReadError> {
 
 /// Returns the output of the product's own test, if that rejects the configuration.
 pub async fn rejection(facts: &Facts) -> Option<String> {
-    let (is_valid, output) = Box::pin(tool::config_test(facts.target())).await?;
+    let (is_valid, output) = Box::pin(config_test::of_target(facts.target())).await?;
     (!is_valid).then_some(output)
 }
 

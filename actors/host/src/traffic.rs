@@ -8,8 +8,7 @@ mod deadlock;
 mod tracker;
 
 use crate::proc::closed::Subscription;
-use crate::proc::{self, sockets};
-use crate::{ReadError, facts::tool};
+use crate::{ReadError, proc, sockets, tool};
 use deadlock::Deadlock;
 use hale_model::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};

@@ -129,7 +129,7 @@ fn of_program(name: &str, state: State) -> Option<Verdict> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::Target;
+    use crate::Target;
     use std::net::TcpListener;
     use std::sync::Arc;
 

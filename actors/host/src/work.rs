@@ -7,21 +7,10 @@ pub mod operator;
 pub mod packages;
 pub mod pause;
 
-use crate::facts::TIMEOUT;
-use crate::proc::{self, Process};
-use crate::{Optional, ReadError};
+use crate::ReadError;
+use crate::reading::scan;
 use hale_model::Timestamp;
 use std::os::unix::fs::MetadataExt;
-
-/// Reads `object` off the async threads and with a timeout, because a mount may hang.
-pub async fn scan<T: Send + 'static>(
-    object: &str,
-    read: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
-) -> Result<T, ReadError> {
-    let late = |_| format!("reading {object} took more than {} s", TIMEOUT.as_secs());
-    let result = tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(read)).await;
-    result.map_err(late).map_err(ReadError::TimedOut)??
-}
 
 /// What the guards need to know about a file.
 #[derive(Debug, Clone, Copy)]
@@ -41,14 +30,4 @@ pub async fn file_state(path: &str) -> Result<FileState, ReadError> {
         lacks_execute_bit: found.is_file() && found.mode() & 0o111 != 0o111,
         changed_at: Timestamp::from_secs(found.ctime()),
     })
-}
-
-/// Returns the visible processes with their command lines.
-pub(crate) fn commands() -> Result<Vec<(Process, String)>, ReadError> {
-    let mut all = vec![];
-    for process in proc::processes()? {
-        let line = proc::of(process.pid).cmdline().if_visible()?;
-        all.extend(line.map(|line| (process, line)));
-    }
-    Ok(all)
 }

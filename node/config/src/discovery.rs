@@ -2,7 +2,7 @@
 //! missing fact or sensor; it does not override what the operator configured.
 
 use super::{Config, Facts};
-use hale_host::facts::Target;
+use hale_host::Target;
 use hale_host::manager::Managed;
 use hale_model::ServiceName;
 use hale_model::products::{self, MYSQL_PORT, Product};

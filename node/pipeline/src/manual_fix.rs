@@ -111,7 +111,7 @@ fn edits(incident: &Incident, current: &[Change]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hale_host::facts::Target;
+    use hale_host::Target;
 
     #[tokio::test]
     async fn a_service_without_a_manager_was_restarted_only_if_its_process_is_new() {

@@ -3,9 +3,8 @@
 use super::attempt::blocking;
 use crate::actions::ActionError::{self, Failed, Refused};
 use hale_host::belonging::Places;
-use hale_host::facts::Target;
-use hale_host::files;
 use hale_host::path::{self, Access, Control, Last};
+use hale_host::{Target, files};
 use hale_playbooks::flow::origin::ChosenPath;
 use hale_playbooks::{Env, Step, Template};
 use serde_json::Value;

@@ -383,7 +383,7 @@ fn truncate(file: &Found, keep_bytes: u64, record_bytes: Option<u64>) -> io::Res
 async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
     // Data that is written after the compression would be lost.
-    let written = hale_host::work::scan("the open files", hale_host::files::open::written).await;
+    let written = hale_host::reading::scan("the open files", hale_host::files::open::written).await;
     let Ok(written) = written.map_err(|why| done.failed.push(why.to_string())) else {
         return done;
     };

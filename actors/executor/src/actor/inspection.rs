@@ -1,7 +1,8 @@
 //! Reads every fact on request, outside any incident.
 
 use super::State;
-use hale_host::facts::{Facts, NAMES, Target};
+use hale_host::Target;
+use hale_host::facts::{Facts, NAMES};
 use hale_model::{ServiceName, redact};
 use ractor::RpcReplyPort;
 use serde_json::{Map, Value, json};

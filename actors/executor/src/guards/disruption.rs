@@ -2,9 +2,9 @@
 
 use super::subject::Subject;
 use super::{Answer, Guards, Reading, Verdict, approval, operator_activity, runner};
-use hale_host::ReadError;
 use hale_host::work::hazard::{self, Hazard};
-use hale_host::work::{self, packages};
+use hale_host::work::packages;
+use hale_host::{ReadError, reading};
 use hale_model::Decision;
 use hale_playbooks::effects::Effect;
 use std::time::Duration;
@@ -91,7 +91,8 @@ impl Guards<'_> {
     /// Waits for a package manager. The examination before the first change reports a failed read.
     pub(super) async fn await_packages(&self) -> Result<(), Verdict> {
         let deadline = Instant::now() + MAX_WAIT;
-        while let Ok(Some(line)) = work::scan("the host's processes", packages::installer).await {
+        while let Ok(Some(line)) = reading::scan("the host's processes", packages::installer).await
+        {
             if !self.may_wait() {
                 break;
             }
@@ -113,7 +114,7 @@ impl Guards<'_> {
         };
         let unit = subject.unit.as_deref().unwrap_or_default();
         loop {
-            let (why, is_final) = match work::scan("the host's processes", installation).await? {
+            let (why, is_final) = match reading::scan("the host's processes", installation).await? {
                 Some(line) => (installing(&line), false),
                 None => match operator_activity::on_unit(unit, &self.stop).await? {
                     Some(found) => (found.message, found.must_escalate),

@@ -8,7 +8,7 @@ use super::{Answer, Guards, Steps, Verdict, runner, target_of, unknown_gate};
 use hale_host::known_good::Store;
 use hale_host::proc::{self, mounts};
 use hale_host::unit::propagation;
-use hale_host::{ReadError, work};
+use hale_host::{ReadError, reading};
 use hale_model::{Decision, Gate, ServiceName};
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::language::Step;
@@ -55,7 +55,7 @@ pub(crate) async fn start_warnings(store: &Store, service: &ServiceName) -> Vec<
             _ => Vec::new(),
         })
     };
-    work::scan("the mounts", read).await.unwrap_or_default()
+    reading::scan("the mounts", read).await.unwrap_or_default()
 }
 
 impl Guards<'_> {
@@ -150,7 +150,7 @@ impl Guards<'_> {
             }
             Ok(found)
         };
-        work::scan("the mounts", read).await
+        reading::scan("the mounts", read).await
     }
 
     async fn contact(&self, step: &Step, subject: &Subject) -> Result<Contact, ReadError> {

@@ -3,7 +3,7 @@
 use super::{Guards, Steps, Verdict, approval};
 use crate::actions::file;
 use hale_host::ReadError;
-use hale_host::files::cutting::{self, CATCH_UP_TIMEOUT, Cut, Harm, Hazard};
+use hale_host::cutting::{self, CATCH_UP_TIMEOUT, Cut, Harm, Hazard};
 use hale_playbooks::steps::Subject;
 use std::time::Duration;
 

@@ -113,7 +113,7 @@ impl Guards<'_> {
         }
         let facts = self.facts_of_target();
         // The decision was made without this fact, so it stands if the fact is unreadable.
-        let changes = timeout(hale_host::facts::TIMEOUT, facts.changes())
+        let changes = timeout(hale_host::reading::TIMEOUT, facts.changes())
             .await
             .ok()?
             .ok()??;

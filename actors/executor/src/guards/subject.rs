@@ -4,7 +4,7 @@ use super::Guards;
 use crate::actions::process;
 use hale_host::container::{Container, Engine, Reference};
 use hale_host::proc::{self, Process, net};
-use hale_host::{Optional, ReadError, facts, manager, systemd};
+use hale_host::{Optional, ReadError, manager, systemd};
 use hale_model::ServiceName;
 use hale_playbooks::effects::Target;
 use serde_json::Value;
@@ -17,7 +17,7 @@ pub(super) struct Subject {
     pub(super) unit: Option<String>,
     pub(super) service: Option<ServiceName>,
     /// The service's configuration.
-    pub(super) config: facts::Target,
+    pub(super) config: hale_host::Target,
     /// The processes, if the step addresses them directly.
     pub(super) chosen: Option<Vec<i32>>,
 }
@@ -136,7 +136,7 @@ impl Guards<'_> {
     }
 
     pub(super) fn of_service(&self, service: &ServiceName) -> Subject {
-        let mut config = facts::Target::default();
+        let mut config = hale_host::Target::default();
         config
             .settings
             .extend(self.services.get(service).cloned().unwrap_or_default());

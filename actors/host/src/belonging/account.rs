@@ -1,7 +1,7 @@
 //! Finds the account that a service runs as.
 
 use super::account_of;
-use crate::facts::tool::Tool;
+use crate::tool::Tool;
 use crate::{Properties, path, systemd};
 
 /// An entry of the host's user databases.

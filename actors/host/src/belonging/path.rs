@@ -2,12 +2,10 @@
 //! names the place, or the service's account can write there.
 
 use super::service_account;
-use crate::ReadError;
 use crate::account::Names;
-use crate::facts::Target;
-use crate::facts::tool::Tool;
 use crate::path::{self, Access, Account, Last, Principal, Resolved};
-use crate::{Properties, systemd};
+use crate::tool::Tool;
+use crate::{Properties, ReadError, Target, systemd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 

@@ -1,32 +1,10 @@
 //! Why a service that ran before a reboot, and that nothing starts at boot, may be meant to stay down.
 
-use crate::facts::{Facts, Target, blocking};
+use super::cluster_manager;
+use crate::facts::Facts;
 use crate::known_good::service_of;
 use crate::manager::{Managed, Supervisor};
-use crate::{ReadError, proc, work};
-
-/// The managers that decide on which host a service runs, each with the name of its process.
-const CLUSTER_MANAGERS: [(&str, &str); 7] = [
-    ("pacemaker", "pacemakerd"),
-    ("corosync", "corosync"),
-    ("keepalived", "keepalived"),
-    ("drbd-reactor", "drbd-reactor"),
-    ("patroni", "patroni"),
-    ("repmgrd", "repmgrd"),
-    ("ucarp", "ucarp"),
-];
-
-/// Returns a cluster manager that runs on this host or is enabled. This blocks.
-pub(crate) fn cluster_manager() -> Result<Option<&'static str>, ReadError> {
-    let running = proc::processes()?;
-    let is_present = |(unit, program): &(&str, &str)| {
-        super::is_enabled(unit) || running.iter().any(|process| process.name == *program)
-    };
-    Ok(CLUSTER_MANAGERS
-        .into_iter()
-        .find(is_present)
-        .map(|(unit, _)| unit))
-}
+use crate::{ReadError, Target, blocking, reading};
 
 /// Returns the reason not to start a missing service unattended, if there is one.
 ///
@@ -42,7 +20,7 @@ pub async fn of(facts: &Facts) -> Result<Option<String>, ReadError> {
         .files
         .keys()
         .any(|file| file.ends_with("50-pacemaker.conf"));
-    let manager = work::scan("the host's processes", cluster_manager).await?;
+    let manager = reading::scan("the host's processes", cluster_manager).await?;
     if let Some(manager) = manager.or(was_managed.then_some("pacemaker")) {
         return Ok(Some(format!(
             "the cluster manager {manager} may decide where {name} runs"

@@ -5,8 +5,7 @@ pub(crate) mod xml;
 
 use super::{Clients, Error, Located, Refusal, shortened};
 use crate::command::{self, Output, Runner};
-use crate::facts::Target;
-use crate::{linger, proc, tcp};
+use crate::{Target, linger, proc, tcp};
 use hale_model::products::MYSQL_PORT;
 use rustix::io::Errno;
 use serde_json::Value;
@@ -102,7 +101,7 @@ impl Server {
             return matches!(tokio::time::timeout(timeout, probe).await, Ok(Ok(_)));
         }
         let socket = socket.map(str::to_owned);
-        let read = crate::facts::blocking(move || {
+        let read = crate::blocking(move || {
             let listens = |path: &str| proc::net::has_unix_listener(path.as_ref()) == Ok(true);
             socket
                 .as_deref()

@@ -19,8 +19,7 @@ pub use session::{Session, TextRow};
 pub use values::read as read_value;
 
 use super::{Error, Located, Refusal, Rows, Secrets, lock};
-use crate::facts::Target;
-use crate::{ReadError, Stop};
+use crate::{ReadError, Stop, Target};
 use hale_model::ServiceName;
 use serde::Deserialize;
 use serde_json::Value;

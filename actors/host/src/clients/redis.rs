@@ -6,7 +6,7 @@ mod server;
 pub use server::Server;
 
 use super::{Clients, Error, Located, MAX_RESULT_BYTES, Refusal, shortened};
-use crate::facts::Target;
+use crate::Target;
 use hale_model::redact::MASK;
 use serde_json::{Map, Number, Value};
 use std::io::{self, ErrorKind};

@@ -1,9 +1,8 @@
 //! Finds who controls the files that a test reads. Everything here blocks.
 
 use super::{ConfigTest, Refusal, includes};
-use crate::command::inherited_env;
+use crate::command::{find_binary, inherited_env};
 use crate::path::{self, Control, Last};
-use crate::programs::find_binary;
 use hale_model::config_test::{KnownTest, unwrapped};
 use std::collections::BTreeSet;
 use std::io::Read;

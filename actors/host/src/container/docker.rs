@@ -3,9 +3,8 @@
 
 use super::state::{network_of, orchestrator, text};
 use super::{Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, Reference, State, not_found, now};
-use crate::facts::blocking;
 use crate::proc::{self, net};
-use crate::{Optional, ReadError, files, path};
+use crate::{Optional, ReadError, blocking, files, path};
 use hale_model::sync::lock;
 use serde_json::Value;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! `facts.activity`: what the target's processes do during a short interval.
 
-use super::{Facts, Read, blocking, process, tool};
-use crate::ReadError;
+use super::{Facts, Read, process};
 use crate::proc::usage::{self, Counters, Wait};
+use crate::{ReadError, blocking, tool};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -24,20 +24,20 @@ mod telling;
 mod upstream;
 
 pub(super) use edits::{RESOLVER_FILES, config_directories};
-pub(crate) use evidence::UNCAUGHT;
 pub(super) use findings::{lacks_room, listens_here};
 pub use hale_model::cause::Kind;
 pub use load::overload;
 pub(super) use servers::{MAX_PEERS, accepts};
 
 use super::database::State;
-use super::health::Check;
-use super::text::excerpt;
-use super::{Facts, Read, Target, blocking, log, port, tool};
+use super::{Facts, Read, log};
 use crate::belonging::Places;
 use crate::health::FailureKind;
-use crate::proc::{requests, sysctl};
-use crate::{Optional, ReadError, served};
+use crate::health::configured::Check;
+use crate::proc::sysctl;
+use crate::sockets::requests;
+use crate::text::excerpt;
+use crate::{Optional, ReadError, Target, address, blocking, served, time, tool};
 use evidence::Evidence;
 use hale_model::cause::Restart;
 use serde::Serialize;
@@ -234,7 +234,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
 /// Collects the other facts. The log is read after the health check, which may cause an error in it.
 async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     let target = facts.target();
-    let now = log::timestamp(SystemTime::now());
+    let now = time::timestamp(SystemTime::now());
     let (health, dependencies, service) =
         tokio::join!(facts.health(), facts.dependencies(), facts.service());
     let (log, port, is_remote) = tokio::join!(
@@ -356,7 +356,7 @@ async fn is_remote(target: &Target) -> bool {
     let checks = Check::all(target);
     for check in &checks {
         match check.probe().and_then(|probe| probe.endpoint()) {
-            Some((host, _)) if !port::is_this_host(&host).await => {}
+            Some((host, _)) if !address::is_this_host(&host).await => {}
             _ => return false,
         }
     }

@@ -3,10 +3,10 @@
 mod handshake;
 pub(crate) mod pem;
 
-use super::{Facts, Read, Target, blocking, process, tool};
-use crate::ReadError;
+use super::{Facts, Read, process};
 use crate::files::{self, Scan};
 use crate::tls::x509::X509;
+use crate::{ReadError, Target, blocking, tool};
 use futures_util::future::join_all;
 use hale_model::Timestamp;
 use rustls::crypto::aws_lc_rs::{default_provider, sign};

@@ -1,9 +1,9 @@
 //! `facts.changes`: how the service differs from its last known good state.
 
-use super::text::excerpt;
 use super::{Facts, Read, log, restore};
 use crate::known_good::unheld::{self, Failure};
 use crate::known_good::{self, Snapshot, blame};
+use crate::text::excerpt;
 use hale_model::Timestamp;
 use hale_model::change::{Change, Skipped, State};
 use serde::{Deserialize, Serialize};

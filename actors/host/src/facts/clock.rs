@@ -1,7 +1,8 @@
 //! `facts.clock`: the programs that set the clock, and chrony's time sources.
 
-use super::{Facts, Read, Tool, blocking};
-use crate::proc;
+use super::{Facts, Read};
+use crate::tool::Tool;
+use crate::{blocking, config_test, proc};
 use serde::Serialize;
 
 const DAEMONS: [&str; 6] = [
@@ -48,7 +49,7 @@ pub(super) async fn read(_: &Facts) -> Read<Clock> {
     let mut chrony = None;
     if daemons.contains(&"chronyd") {
         let (sources, config) =
-            tokio::join!(Tool::ChronySources.run(&[]), Tool::ChronyConfig.run(&[]));
+            tokio::join!(Tool::ChronySources.run(&[]), config_test::chrony_config());
         if let Some(sources) = sources.ok().filter(|output| output.exit == Some(0)) {
             chrony = Some(Chrony::parse(&sources.stdout, &config?.stdout));
         }

@@ -1,12 +1,12 @@
 //! `facts.core_dumps`: the core dumps in a directory.
 
 use super::log_files::MAX_FILES;
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::open::{self, Handle};
 use crate::files::{self, Entry, Scan, log_name, protection};
 use crate::proc::{self, sysctl};
-use crate::{Optional, ReadError};
+use crate::{Optional, ReadError, blocking};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,11 +1,11 @@
 //! `facts.cron`: the crontabs that the cron daemon ignores.
 
-use super::text::Pattern;
-use super::{Facts, Read, Tool, blocking, journal, unit};
-use crate::Optional;
+use super::{Facts, Read};
 use crate::journal::Query;
-use crate::proc;
+use crate::tool::{self, Tool, journal};
+use crate::{Optional, blocking, proc};
 use futures_util::future::try_join_all;
+use hale_model::pattern::Pattern;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cron> {
     let log = journal().messages(&query).await?;
     let ignored_users = ignored_users(&log);
     let unknown = try_join_all(ignored_users.iter().map(|user| if_unknown(user))).await?;
-    let shown = unit::show(&[&unit.name], "KillMode").await?;
+    let shown = tool::show(&[&unit.name], "KillMode").await?;
     Ok(Some(Cron {
         unknown_users: unknown.into_iter().flatten().collect(),
         ignored_users,

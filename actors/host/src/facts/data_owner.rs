@@ -1,13 +1,13 @@
 //! `facts.data_owner`: the data files that another account has got since the service last worked.
 
-use super::text::excerpt;
-use super::{Facts, Read, blocking, log};
+use super::{Facts, Read};
 use crate::account::Names;
 use crate::known_good::{self, Purpose, Snapshot};
 use crate::path::{Last, Resolved};
+use crate::text::excerpt;
 use crate::work::authors::jobs::{self, Act, Author};
 use crate::work::authors::{self, Site};
-use crate::{ReadError, proc};
+use crate::{ReadError, blocking, proc, time};
 use hale_model::Timestamp;
 use hale_model::change::{Part, State};
 use serde::Serialize;
@@ -79,7 +79,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DataOwner> {
                 .or(edit)
                 .or(other_user(directory, attributes.uid, &service.pids)?);
 
-        let now = log::timestamp(SystemTime::now());
+        let now = time::timestamp(SystemTime::now());
         let is_untouched = known
             .process
             .is_some_and(|(pid, _)| service.pids.contains(&pid));

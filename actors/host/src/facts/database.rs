@@ -1,7 +1,6 @@
 //! What the facts about PostgreSQL, MySQL and Redis have in common.
 
 use crate::clients::{Error, Refusal};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::time::Duration;
@@ -121,25 +120,10 @@ pub(super) fn is_reported(incident: &Value, phrases: &[&str]) -> bool {
     messages.any(|message| phrases.iter().all(|phrase| message.contains(phrase)))
 }
 
-/// Converts the rows of a fixed query.
-pub(crate) fn typed<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<T>, Error> {
-    let rows = serde_json::from_value(rows.into());
-    rows.map_err(|e| Error::Failed(format!("unexpected result: {e}")))
-}
-
-/// Limits the time of a connection attempt or of queries.
-pub(crate) async fn within<T>(
-    limit: Duration,
-    work: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Error> {
-    let why = || format!("no response within {} s", limit.as_secs());
-    let result = tokio::time::timeout(limit, work).await;
-    result.unwrap_or_else(|_| Err(Error::Connect(Refusal::Timeout, why())))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clients::typed;
     use serde_json::json;
 
     #[test]

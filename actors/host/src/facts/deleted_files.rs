@@ -1,7 +1,8 @@
 //! `facts.deleted_files`: files that take space only because a process still has them open.
 
 use super::log_files::{MAX_FILES, MAX_HOLDS};
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::files::holds::Hold;
 use crate::files::open::{self, Handle};
 use serde::Serialize;

@@ -1,11 +1,10 @@
 //! `facts.dependencies`: the local services that the service relies on.
 
-use super::text::excerpt;
 use super::unit::{self, Unit};
 use super::{Facts, Read};
-use crate::Properties;
-use crate::ReadError;
 use crate::health::{Attempt, Probe};
+use crate::text::excerpt;
+use crate::{Properties, ReadError, tool};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -69,7 +68,7 @@ async fn units(facts: &Facts) -> Result<Vec<Dependency>, ReadError> {
     names.truncate(MAX_UNITS);
 
     let mut all = vec![];
-    for other in unit::show(&names, PROPERTIES).await? {
+    for other in tool::show(&names, PROPERTIES).await? {
         let Some(mut dependency) = of_unit(&other, own) else {
             continue;
         };

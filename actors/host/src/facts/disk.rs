@@ -1,10 +1,9 @@
 //! `facts.disk`: the file system that the target or incident is about.
 
-use super::{Facts, Read, Target, blocking};
-use crate::ReadError;
-use crate::fstab;
+use super::{Facts, Read};
 use crate::path::{self, Last};
 use crate::proc::mounts;
+use crate::{ReadError, Target, blocking, fstab};
 use rustix::fs::StatVfsMountFlags;
 use serde::Serialize;
 use std::os::unix::fs::MetadataExt;

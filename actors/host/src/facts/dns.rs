@@ -1,11 +1,9 @@
 //! `facts.dns`: what a DNS server on this host answers.
 
-pub(crate) mod query;
-
-pub use query::Status;
-
-use super::{Facts, Read, Tool, blocking, process, tool};
-use query::Question;
+use super::{Facts, Read, process};
+use crate::blocking;
+use crate::dns::{self, Question, Status};
+use crate::tool::{self, Tool};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -74,7 +72,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Dns> {
     let server = SocketAddr::new(used.unwrap_or(reachable(first)), PORT);
     let is_unbound = (sockets.iter().flat_map(|s| &s.processes)).any(|(name, _)| name == "unbound");
     let (version, upstream, lookup) = tokio::join!(
-        query::send(server, Question::VERSION),
+        dns::send(server, Question::VERSION),
         upstream(is_unbound),
         lookup(server, facts.target().text("dns_probe_name")),
     );
@@ -162,9 +160,9 @@ async fn lookup(server: SocketAddr, name: Option<&str>) -> Read<Lookup> {
     let Some(name) = name else {
         return Ok(None);
     };
-    let (mut status, mut addresses) = query::send(server, Question::ipv4(name)).await?;
+    let (mut status, mut addresses) = dns::send(server, Question::ipv4(name)).await?;
     if status == Status::NotFound {
-        (status, addresses) = query::send(server, Question::ipv6(name)).await?;
+        (status, addresses) = dns::send(server, Question::ipv6(name)).await?;
     }
     let hosts = blocking(|| crate::files::read_config("/etc/hosts")).await??;
     Ok(Some(Lookup {
@@ -187,14 +185,6 @@ fn differs(hosts: &str, name: &str, answer: &[IpAddr]) -> bool {
     listed.sort();
     listed.dedup();
     !listed.is_empty() && listed != answer
-}
-
-/// Checks that a response has addresses exactly if the name was resolved.
-#[cfg(any(test, fuzzing))]
-pub(crate) fn fuzzed(response: &[u8]) {
-    if let Some((status, addresses)) = query::decode(response) {
-        assert_eq!(status == Status::Resolved, !addresses.is_empty());
-    }
 }
 
 #[cfg(test)]

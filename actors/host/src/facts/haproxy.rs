@@ -1,7 +1,7 @@
 //! `facts.haproxy`: HAProxy's own view of its load.
 
-use super::{Facts, Read, blocking};
-use crate::path;
+use super::{Facts, Read};
+use crate::{blocking, path};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

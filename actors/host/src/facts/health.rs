@@ -1,16 +1,14 @@
 //! `facts.health`: the service's health check, performed now and as its sensor performs it.
 
-use super::log::timestamp;
-use super::text::excerpt;
-use super::{Facts, Read, Target};
-use crate::health::{Attempt, Failure, FailureKind, Probe, Request, Server, answers, is_unfit};
-use crate::manager::Managed;
-use crate::{ReadError, served};
+use super::{Facts, Read};
+use crate::health::configured::Check;
+use crate::health::{Attempt, Failure, FailureKind, Probe, answers, is_unfit};
+use crate::text::excerpt;
+use crate::time::timestamp;
+use crate::{ReadError, Target, served};
 use futures_util::future::join_all;
 use hale_model::Timestamp;
-use hale_model::products::Protocol;
-use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
+use serde::Serialize;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The kind of check that stands for a finding of [`crate::served`].
@@ -65,164 +63,57 @@ impl Health {
     }
 }
 
-/// An entry of the setting `health_checks`, which the node fills from `[[telemetry.health]]`.
-#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-#[serde(default)]
-pub(super) struct Check {
-    http: Option<String>,
-    tcp: Option<String>,
-    speaks: Option<Protocol>,
-    passive: bool,
-    learn: bool,
-    program: bool,
-    #[serde(skip)]
-    service: String,
-    #[serde(skip)]
-    owner: Option<Managed>,
-    unix: Option<PathBuf>,
-    pid_file: Option<PathBuf>,
-    #[serde(skip)]
-    unit: Option<String>,
-    expect_status: Option<u16>,
-    timeout_ms: Option<u64>,
-    /// How many earlier checks of the service have the same URL, as those of virtual hosts do.
-    #[serde(skip)]
-    position: usize,
-}
-
-impl Check {
-    /// Returns the target's checks. A `health_url` that no sensor checks comes first.
-    pub(super) fn all(target: &Target) -> Vec<Self> {
-        let configured = target.settings.get("health_checks");
-        let configured = configured.and_then(|checks| Vec::<Self>::deserialize(checks).ok());
-        let mut checks = configured.unwrap_or_default();
-        let http = target.text("health_url").map(str::to_owned);
-        let pid_file = target.text("pid_file").map(PathBuf::from);
-        let mut implied = Self::default();
-        if http.is_some() && checks.iter().all(|check| check.http != http) {
-            implied.http = http;
-            checks.insert(0, implied);
-        } else if checks.is_empty() && pid_file.is_some() {
-            implied.pid_file = pid_file;
-            checks.push(implied);
-        }
-        let mut urls: Vec<Option<String>> = vec![];
-        for check in &mut checks {
-            check.position = urls.iter().filter(|url| **url == check.http).count();
-            urls.push(check.http.clone());
-            check.service = target.text("name").unwrap_or_default().into();
-            check.owner = Managed::with_manager(target);
-            check.unit = target.text("unit").map(str::to_owned);
-        }
-        checks
-    }
-
-    pub(super) fn probe(&self) -> Option<Probe> {
-        if self.passive {
-            return Some(Probe::Passive(Server {
-                service: self.service.clone(),
-                address: self.tcp.as_ref()?.parse().ok()?,
-                owner: self.owner.clone(),
-                learns: self.learn,
-            }));
-        }
-        if self.program {
-            return self.owner.clone().map(Probe::Program);
-        }
-        let http = self
-            .http
-            .as_deref()
-            .and_then(Request::new)
-            .map(|mut request| {
-                request.options.expect_status = self.expect_status;
-                Probe::Http(Box::new(request))
-            });
-        http.or_else(|| Some(Probe::Tcp(self.tcp.clone()?, self.speaks)))
-            .or_else(|| self.unix.clone().map(Probe::Unix))
-            .or_else(|| Some(Probe::PidFile(self.pid_file.clone()?, self.unit.clone())))
-    }
-
-    fn address(&self) -> String {
-        let path = self.unix.as_ref().or(self.pid_file.as_ref());
-        let path = path.and_then(|path| path.to_str());
-        let address = self.http.as_deref().or(self.tcp.as_deref()).or(path);
-        excerpt(
-            address
-                .or(self.owner.as_ref().map(Managed::name))
-                .unwrap_or_default(),
-        )
-    }
-
-    /// Returns the request that a sensor sends for this check.
-    fn monitored<'a>(&self, facts: &'a Facts) -> Option<&'a Request> {
-        let all = facts
-            .clients
-            .http_checks(facts.target(), self.http.as_deref()?);
-        all.get(self.position).copied()
-    }
-
-    /// Returns the probe with the options of its sensor, if it has one.
-    pub(super) fn as_monitored(&self, facts: &Facts) -> Option<Probe> {
-        let probe = self
-            .monitored(facts)
-            .map(|request| Probe::Http(Box::new(request.clone())));
-        probe.or_else(|| self.probe())
-    }
-
-    async fn run(&self, facts: &Facts) -> Result<Health, ReadError> {
-        let address = self.address();
-        let invalid = || ReadError::Malformed(format!("`{address}` is not an HTTP or HTTPS URL"));
-        let monitored = self.monitored(facts);
-        let probe = self.as_monitored(facts).ok_or_else(invalid)?;
-        let timeout = self
-            .timeout_ms
-            .map_or(DEFAULT_TIMEOUT, Duration::from_millis);
-        let attempt = Attempt {
-            timeout: timeout.min(MAX_TIMEOUT),
-            reads_body: true,
-        };
-        let (began, began_at) = (Instant::now(), timestamp(SystemTime::now()));
-        // Without a sensor, nothing knows whether the check has ever passed.
-        let result = match monitored {
-            Some(_) => probe.monitor(attempt).await,
-            None => probe.run(attempt).await.map(|()| None),
-        };
-        let (unfit, error) = (result.clone().ok().flatten(), result.err());
-        let latency_ms = began.elapsed().as_millis() as u64;
-        let failure = error.as_ref().map(|error| error.kind);
-        let is_reachable = match failure {
-            Some(FailureKind::Timeout) => self.passive || connects(&probe).await,
-            Some(FailureKind::Refused | FailureKind::NoRoute | FailureKind::NoSocket) => false,
-            _ => true,
-        };
-        let body = error.as_ref().and_then(|error| error.response.as_deref());
-        Ok(Health {
-            check: probe.kind(),
-            address,
-            is_up: error.is_none(),
-            failure,
-            is_reachable,
-            status: error
-                .as_ref()
-                .map_or(unfit.as_ref().and_then(|u| u.status), |e| e.status),
-            problem: unfit.map(|unfit| excerpt(&unfit.problem)),
-            body: body.map(excerpt).filter(|body| !body.is_empty()),
-            latency_ms,
-            began_at,
-            was_cut_short: failure == Some(FailureKind::Timeout) && timeout > MAX_TIMEOUT,
-            error,
-        })
-    }
+/// Performs one check.
+async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
+    let address = check.address();
+    let invalid = || ReadError::Malformed(format!("`{address}` is not an HTTP or HTTPS URL"));
+    let monitored = check.monitored(&facts.clients, facts.target());
+    let probe = check
+        .as_monitored(&facts.clients, facts.target())
+        .ok_or_else(invalid)?;
+    let timeout = check
+        .timeout_ms
+        .map_or(DEFAULT_TIMEOUT, Duration::from_millis);
+    let attempt = Attempt {
+        timeout: timeout.min(MAX_TIMEOUT),
+        reads_body: true,
+    };
+    let (began, began_at) = (Instant::now(), timestamp(SystemTime::now()));
+    // Without a sensor, nothing knows whether the check has ever passed.
+    let result = match monitored {
+        Some(_) => probe.monitor(attempt).await,
+        None => probe.run(attempt).await.map(|()| None),
+    };
+    let (unfit, error) = (result.clone().ok().flatten(), result.err());
+    let latency_ms = began.elapsed().as_millis() as u64;
+    let failure = error.as_ref().map(|error| error.kind);
+    let is_reachable = match failure {
+        Some(FailureKind::Timeout) => check.passive || connects(&probe).await,
+        Some(FailureKind::Refused | FailureKind::NoRoute | FailureKind::NoSocket) => false,
+        _ => true,
+    };
+    let body = error.as_ref().and_then(|error| error.response.as_deref());
+    Ok(Health {
+        check: probe.kind(),
+        address,
+        is_up: error.is_none(),
+        failure,
+        is_reachable,
+        status: error
+            .as_ref()
+            .map_or(unfit.as_ref().and_then(|u| u.status), |e| e.status),
+        problem: unfit.map(|unfit| excerpt(&unfit.problem)),
+        body: body.map(excerpt).filter(|body| !body.is_empty()),
+        latency_ms,
+        began_at,
+        was_cut_short: failure == Some(FailureKind::Timeout) && timeout > MAX_TIMEOUT,
+        error,
+    })
 }
 
 /// Returns the addresses of the target's checks, as in [`Health::address`].
 pub fn addresses(target: &Target) -> std::collections::BTreeSet<String> {
     Check::all(target).iter().map(Check::address).collect()
-}
-
-/// Returns the probes of the target's checks.
-pub(crate) fn probes(target: &Target) -> Vec<Probe> {
-    Check::all(target).iter().filter_map(Check::probe).collect()
 }
 
 /// Returns the failure that the service's clients see, or its end. If `probes`, its addresses are
@@ -264,7 +155,7 @@ pub(crate) fn ids(facts: &Facts) -> std::collections::BTreeSet<String> {
     ids.extend(
         checks
             .iter()
-            .filter_map(|check| Some(check.monitored(facts)?.id())),
+            .filter_map(|check| Some(check.monitored(&facts.clients, facts.target())?.id())),
     );
     ids
 }
@@ -274,7 +165,7 @@ pub(crate) fn has_unfit(facts: &Facts) -> bool {
     let checks = Check::all(facts.target());
     checks
         .iter()
-        .filter_map(|check| check.monitored(facts))
+        .filter_map(|check| check.monitored(&facts.clients, facts.target()))
         .any(is_unfit)
 }
 
@@ -288,7 +179,7 @@ async fn connects(probe: &Probe) -> bool {
 
 pub(super) async fn read(facts: &Facts) -> Read<Health> {
     let checks = Check::all(facts.target());
-    let results = join_all(checks.iter().map(|check| check.run(facts))).await;
+    let results = join_all(checks.iter().map(|check| run(check, facts))).await;
     let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
     let all_pass = results.iter().all(|health| health.is_up);
     let clients = of_clients(facts.target(), all_pass).await;

@@ -10,12 +10,12 @@ mod share;
 mod storage;
 mod workers;
 
-use super::text::excerpt;
-use super::{Facts, Read, cause, tool};
-use crate::ReadError;
+use super::{Facts, Read, cause};
 use crate::owners::Owners;
-use crate::proc::sockets::Connection;
 use crate::proc::system::stretched;
+use crate::sockets::Connection;
+use crate::text::excerpt;
+use crate::{ReadError, tool};
 use futures_util::future::{BoxFuture, join_all};
 use hale_model::Consumer;
 use serde::Serialize;

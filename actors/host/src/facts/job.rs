@@ -6,12 +6,14 @@ mod failure;
 pub use blocker::Blocker;
 pub use failure::Failure;
 
-use super::text::{Pattern, excerpt};
 use super::trigger::monotonic_now;
 use super::unit::Unit;
-use super::{Facts, Read, blocking, journal};
-use crate::ReadError;
+use super::{Facts, Read};
 use crate::journal::{Entry, Query, UNIT_STARTED, UNIT_STARTING};
+use crate::text::excerpt;
+use crate::tool::journal;
+use crate::{ReadError, blocking};
+use hale_model::pattern::Pattern;
 use serde::Serialize;
 use std::time::{Duration, SystemTime};
 

@@ -1,10 +1,9 @@
 //! Finds an address of a service's health checks on which the service no longer listens.
 
-use super::health::Check;
-use super::{Target, port, tool};
 use crate::health::Probe;
+use crate::health::configured::Check;
 use crate::proc::net;
-use crate::{ReadError, path, work};
+use crate::{ReadError, Target, address, path, reading, tool};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
@@ -25,7 +24,7 @@ pub async fn closed(target: &Target, pids: &[i32]) -> Result<Option<String>, Rea
         }
         if let Some((host, port)) = probe.endpoint()
             && !is_held(port, pids.to_vec()).await?
-            && port::is_this_host(&host).await
+            && address::is_this_host(&host).await
             && is_refused(crate::tcp::probe((host, port))).await
         {
             return Ok(Some(format!("port {port}")));
@@ -39,7 +38,7 @@ async fn is_held(port: u16, pids: Vec<i32>) -> Result<bool, ReadError> {
         let listeners = net::listeners_on(port)?;
         crate::proc::each(&pids, |pid| net::is_holder(pid, &listeners))
     };
-    Ok(work::scan("its sockets", read).await?.contains(&true))
+    Ok(reading::scan("its sockets", read).await?.contains(&true))
 }
 
 async fn is_bound(socket: &Path) -> Result<bool, ReadError> {

@@ -2,20 +2,22 @@
 
 mod files;
 
-use super::text::{Pattern, excerpt};
 use super::unit::Unit;
-use super::{Facts, Read, Target, blocking, journal};
-use crate::ReadError;
+use super::{Facts, Read};
 use crate::container::{Container, State};
 use crate::journal::Query;
+use crate::log_lines::{Author, Line, MAX_LINES};
 use crate::manager::{Managed, Supervisor};
+use crate::text::excerpt;
+use crate::time::timestamp;
+use crate::tool::journal;
+use crate::{ReadError, Target, blocking};
 use hale_model::Timestamp;
 use hale_model::log_meaning::without_time;
+use hale_model::pattern::Pattern;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 
-/// How many lines of each source are examined, and how many are published.
-const MAX_LINES: usize = 200;
 const MAX_PUBLISHED_LINES: usize = 15;
 const MAX_LINE_BYTES: usize = 2000;
 /// A cause is logged at most this long before the exit or the incident that it leads to.
@@ -55,36 +57,6 @@ impl Log {
         let within = own.filter(move |line| (from..=to).contains(&line.at));
         within.map(|line| line.text.as_str())
     }
-}
-
-/// Who wrote a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Author {
-    Service,
-    Systemd,
-    /// The service, but mostly with a client's words. Only the line's existence is evidence.
-    Client,
-}
-
-/// One line of a log.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Line {
-    pub(super) at: Timestamp,
-    pub(super) author: Author,
-    pub(super) text: String,
-}
-
-pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
-    let elapsed = time.duration_since(SystemTime::UNIX_EPOCH);
-    Timestamp::from_millis(0).plus(elapsed.unwrap_or_default())
-}
-
-/// Returns the lines of a file's end that are at most `max_age` old, oldest first.
-pub(crate) fn lines_within(text: &str, modified: SystemTime, max_age: Duration) -> Vec<String> {
-    let now = timestamp(SystemTime::now());
-    let lines = files::dated(text, timestamp(modified)).into_iter();
-    let recent = lines.filter(|line| now.since(line.at) <= max_age);
-    recent.map(|line| line.text).collect()
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Log> {

@@ -1,6 +1,7 @@
 //! `facts.log_files`: the uncompressed logs that take space in a directory.
 
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::logrotate::Retention;
 use crate::files::open::{self, Handle};

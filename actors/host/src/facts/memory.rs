@@ -1,9 +1,9 @@
 //! `facts.memory`: the size of a service, compared with its usual one and with the host's memory.
 
-use super::{Facts, Read, blocking, process};
-use crate::ReadError;
+use super::{Facts, Read, process};
 use crate::known_good::service_of;
 use crate::proc::{self, system};
+use crate::{ReadError, blocking};
 use serde::Serialize;
 
 /// The share of time in which tasks wait for memory, from which a host that is low on it stalls.

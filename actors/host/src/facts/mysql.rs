@@ -3,7 +3,7 @@
 use super::database::{self, PING_TIMEOUT, Pool, QUERY_TIMEOUT, Reachability, State};
 use super::{Facts, Read};
 use crate::clients::mysql::Batch;
-use crate::clients::{Error, MAX_ROWS};
+use crate::clients::{self, Error, MAX_ROWS};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -87,7 +87,7 @@ fn parse(batch: Batch, incident: &Value) -> Result<Sessions, Error> {
             .map(|(_, why)| why.clone());
         return Err(Error::Failed(why.unwrap_or_else(|| "no result".into())));
     };
-    let pools = database::typed(having("limit").map(without_prefix).collect())?;
+    let pools = clients::typed(having("limit").map(without_prefix).collect())?;
     let pool = Pool::fullest(pools, |pool| {
         let user = format!(" {} ", pool.user.as_deref().unwrap_or_default());
         let forms = [user.clone(), format!("'{}'", user.trim())];
@@ -97,7 +97,7 @@ fn parse(batch: Batch, incident: &Value) -> Result<Sessions, Error> {
     let with_state: BTreeSet<i64> = rows().filter_map(|r| r["with_state"].as_i64()).collect();
     let user = pool.as_ref().and_then(|pool| pool.user.as_ref());
     let mut idle: Vec<IdleSession> =
-        database::typed(having("idle_seconds").map(without_prefix).collect())?;
+        clients::typed(having("idle_seconds").map(without_prefix).collect())?;
     idle.retain(|s| !with_state.contains(&s.id) && user.is_none_or(|user| *user == s.user));
     idle.truncate(MAX_ROWS);
     Ok(Sessions {

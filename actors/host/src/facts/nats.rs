@@ -1,8 +1,7 @@
 //! `facts.nats`: a NATS server's own view of its subscribers and streams.
 
-use super::{Facts, Read, process, tool};
-use crate::ReadError;
-use crate::http;
+use super::{Facts, Read, process};
+use crate::{ReadError, http, tool};
 use serde::Serialize;
 use serde_json::Value;
 use std::time::Duration;
@@ -77,7 +76,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Nats> {
 /// Returns a page; `null` if it is unreadable, and `None` if it hangs.
 async fn page(base: &str, path: &str) -> Option<Value> {
     let url = format!("{base}/{path}");
-    let response = tokio::time::timeout(PAGE_TIMEOUT, http::get(&url, None, super::TIMEOUT));
+    let response =
+        tokio::time::timeout(PAGE_TIMEOUT, http::get(&url, None, crate::reading::TIMEOUT));
     let body = response.await.ok()?.map(|r| r.body).unwrap_or_default();
     Some(serde_json::from_str(&body).unwrap_or_default())
 }

@@ -1,8 +1,8 @@
 //! `facts.nginx`: whether nginx uses an upstream address that its configuration no longer yields.
 
-use super::{Facts, Read, blocking};
-use crate::files;
+use super::{Facts, Read};
 use crate::proxy_config::nginx_targets;
+use crate::{blocking, files};
 use futures_util::future::join_all;
 use serde::Serialize;
 use std::collections::BTreeSet;

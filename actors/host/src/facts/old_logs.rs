@@ -1,7 +1,8 @@
 //! `facts.old_logs`: the compressed, rotated logs in a directory.
 
 use super::log_files::{MAX_FILES, MAX_HOLDS};
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::files::holds::{self, Hold, Reason};
 use crate::files::logrotate::Retention;
 use crate::files::{Entry, Scan, log_name, protection};

@@ -1,6 +1,7 @@
 //! `facts.open_logs`: logs that were deleted or rotated while the service had them open.
 
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::files::log_name;
 use crate::files::open::{self, Handle};
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! `facts.peers`: whether the servers that the target sends to accept new connections.
 
-use super::{Facts, Read, tool};
-use crate::ReadError;
+use super::{Facts, Read};
+use crate::{ReadError, tool};
 use futures_util::future::join_all;
 use serde::Serialize;
 use std::collections::BTreeSet;

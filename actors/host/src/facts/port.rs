@@ -1,13 +1,13 @@
 //! `facts.port`: the TCP port on which the service should listen.
 
-use super::{Facts, Read, Target, blocking};
+use super::{Facts, Read};
+use crate::health::configured;
 use crate::proc::{self, net};
-use crate::{Optional, ReadError};
+use crate::{Optional, ReadError, blocking};
 use serde::Serialize;
-use std::net::{IpAddr, UdpSocket};
+use std::net::IpAddr;
 use std::time::Duration;
 
-const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 const BACKLOG_SAMPLES: u32 = 4;
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -50,37 +50,8 @@ fn oldest_holder(sockets: &[net::TcpSocket]) -> Read<proc::Process> {
     Ok(holders.min_by_key(|p| (p.started_ticks, p.pid)))
 }
 
-/// Returns whether a host name or address refers to this host.
-pub(crate) async fn is_this_host(host: &str) -> bool {
-    let host = crate::address::bare(host);
-    if host == "localhost" {
-        return true;
-    }
-    let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, 0))).await;
-    let mut addresses = found.into_iter().flatten().flatten();
-    addresses.any(|address| is_own_address(address.ip()))
-}
-
-/// Connecting a UDP socket sends nothing. It selects a source address, which for an address of this
-/// host is that address.
-pub(crate) fn is_own_address(ip: IpAddr) -> bool {
-    let any = if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
-    let source = || {
-        let socket = UdpSocket::bind(any)?;
-        socket.connect((ip, 9))?;
-        socket.local_addr()
-    };
-    ip.is_loopback() || ip.is_unspecified() || source().is_ok_and(|source| source.ip() == ip)
-}
-
-/// Returns the target's port, if it is on this host.
-pub(crate) async fn number(target: &Target) -> Option<u16> {
-    let (host, port) = crate::manager::endpoint(target)?;
-    is_this_host(&host).await.then_some(port)
-}
-
 pub(super) async fn read(facts: &Facts) -> Read<Port> {
-    let Some(number) = number(facts.target()).await else {
+    let Some(number) = configured::port(facts.target()).await else {
         return Ok(None);
     };
     let own = facts.service().await?.map(|service| service.pids.clone());

@@ -2,10 +2,11 @@
 
 mod host;
 
-use super::database::{self, PING_TIMEOUT, Pool, QUERY_TIMEOUT, Reachability, State, within};
-use super::{Facts, Read, blocking};
-use crate::clients::Error;
+use super::database::{self, PING_TIMEOUT, Pool, QUERY_TIMEOUT, Reachability, State};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::clients::postgres::Server;
+use crate::clients::{self, Error, within};
 use hale_model::sessions::SPARED_POSTGRESQL_APPLICATIONS;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -171,7 +172,7 @@ impl Reader<'_> {
         if status.may_list_files {
             let rows: Vec<Value> = self.query(TEMPORARY_FILES, vec![]).await?;
             let files = rows.first().and_then(|row| row["files"].as_array());
-            return database::typed(files.cloned().unwrap_or_default());
+            return clients::typed(files.cloned().unwrap_or_default());
         }
         let directory = status.data_directory.clone();
         let files = blocking(move || host::temporary_files(directory.as_ref())).await;
@@ -185,6 +186,6 @@ impl Reader<'_> {
     ) -> Result<Vec<T>, Error> {
         let databases = &self.facts.clients.postgres;
         let rows = Box::pin(databases.read(self.name, text, bind, QUERY_TIMEOUT)).await?;
-        database::typed(rows)
+        clients::typed(rows)
     }
 }

@@ -1,10 +1,10 @@
 //! `facts.process`: the target's processes, their resources and their connections.
 
-use super::{Facts, Read, blocking, tool};
-use crate::proc::sockets::Connection;
+use super::{Facts, Read};
 use crate::proc::usage::{Counters, Resources, percent};
-use crate::proc::{self, data_files, file_locks, requests};
-use crate::{Optional, ReadError};
+use crate::proc::{self, data_files, file_locks};
+use crate::sockets::{Connection, requests};
+use crate::{Optional, ReadError, blocking, tool};
 use hale_model::products::roles;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -239,7 +239,7 @@ fn peer(connection: &Connection) -> Option<Peer> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proc::sockets::parse;
+    use crate::sockets::parse;
 
     #[test]
     fn this_process_is_described() {

@@ -3,9 +3,10 @@
 //! Each call of `rabbitmqctl` starts an Erlang runtime, which takes about 1 s. One fixed expression,
 //! `rabbitmq.erl`, therefore replaces `list_queues`, `list_channels` and `list_vhosts`.
 
-use super::{Facts, Read, Target, Tool, process, tool};
-use crate::ReadError;
-use crate::proc::sockets::Connection;
+use super::{Facts, Read, process};
+use crate::sockets::Connection;
+use crate::tool::{self, Tool};
+use crate::{ReadError, Target};
 use hale_model::products::roles::RABBITMQ_PORTS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -138,7 +139,7 @@ fn parse(output: &str, vhost: Option<&str>, own: &[&Connection]) -> Result<Rabbi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proc::sockets;
+    use crate::sockets;
     use serde_json::json;
 
     /// From RabbitMQ 3.10.

@@ -1,10 +1,10 @@
 //! `facts.redis`: the Redis server that the target is or uses.
 
-use super::database::{PING_TIMEOUT, Reachability, within};
-use super::{Facts, Read, blocking};
+use super::database::{PING_TIMEOUT, Reachability};
+use super::{Facts, Read};
 use crate::clients::redis::{self, Server};
-use crate::clients::{Clients, Error};
-use crate::{Optional, ReadError, proc};
+use crate::clients::{Clients, Error, within};
+use crate::{Optional, ReadError, blocking, proc};
 use hale_model::products;
 use serde::Serialize;
 use serde_json::{Map, Value};

@@ -1,6 +1,7 @@
 //! `facts.rejected`: the changes that a restore has undone.
 
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::known_good::{self, Revert};
 use hale_model::change::Part;
 use serde::Serialize;

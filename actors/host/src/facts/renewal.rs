@@ -4,11 +4,11 @@ mod commands;
 mod tie;
 mod timers;
 
-use super::text::excerpt;
-use super::{Facts, Read, blocking, certificate};
-use crate::ReadError;
+use super::{Facts, Read, certificate};
 use crate::known_good::risks::certificates::{self, Configured};
 use crate::known_good::{self, risks};
+use crate::text::excerpt;
+use crate::{ReadError, blocking};
 use hale_model::Timestamp;
 use hale_model::change::{Part, State};
 use hale_model::human::span;
@@ -55,7 +55,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Renewal> {
         return Ok(None);
     }
 
-    let now = super::log::timestamp(SystemTime::now());
+    let now = crate::time::timestamp(SystemTime::now());
     let mut renewal = Renewal::default();
     let mut staged = None;
     for file in all.iter().filter(|file| file.is_new).take(MAX_HANDSHAKES) {

@@ -18,10 +18,10 @@ pub(crate) use fault::errors;
 pub(crate) use safety::Safety;
 pub use safety::{Answer, Question, Row};
 
-use super::{Facts, Read, blocking};
-use crate::ReadError;
+use super::{Facts, Read};
 use crate::known_good::blame;
 use crate::known_good::{self, Revert};
+use crate::{ReadError, blocking};
 use hale_model::ServiceName;
 use hale_model::change::{Change, Part};
 use plan::Planner;

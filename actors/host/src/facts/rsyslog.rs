@@ -1,10 +1,11 @@
 //! `facts.rsyslog`: the state of rsyslog's input sockets and of its forwarding.
 
 use super::peers::Peers;
-use super::{Facts, Read, blocking, journal};
-use crate::ReadError;
+use super::{Facts, Read};
 use crate::files::{self, read_config, read_configs};
 use crate::journal::Query;
+use crate::tool::journal;
+use crate::{ReadError, blocking};
 use regex::Regex;
 use serde::Serialize;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! `facts.service`: which software the service is, and whether it runs.
 
-use super::{Facts, Read, Target, blocking};
+use super::{Facts, Read};
 use crate::manager::{self, State, Status};
-use crate::{ReadError, proc};
+use crate::{ReadError, Target, blocking, proc};
 use hale_model::products::roles::WEB_PROXIES;
 use hale_model::products::{self, PROXY_PROGRAMS, Product};
 use serde::Serialize;

@@ -6,12 +6,12 @@
 //! log, or each byte on a disk.
 
 use super::cause::{self, Cause, Kind};
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
 use crate::container::State;
 use crate::known_good::Snapshot;
 use crate::proc::{self, net, system};
 use crate::unit::last_run::{self, STARTUP_PERIOD};
-use crate::{served, systemd};
+use crate::{blocking, served, systemd};
 use hale_model::Digest;
 use hale_model::change::Part;
 use std::collections::BTreeSet;

@@ -1,6 +1,7 @@
 //! `facts.space`: how much of its file system one file or directory takes.
 
-use super::{Facts, Read, blocking};
+use super::{Facts, Read};
+use crate::blocking;
 use crate::files::holds::{self, Hold};
 use crate::files::{Entry, Scan, open, protection};
 use serde::Serialize;

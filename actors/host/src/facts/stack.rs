@@ -4,7 +4,7 @@ use super::{Facts, Read, log, store};
 use crate::container::Member;
 use crate::health::FailureKind;
 use crate::known_good::{self, service_of};
-use crate::{ReadError, boot, served};
+use crate::{ReadError, boot, served, time};
 use hale_model::ServiceName;
 use hale_model::change::{Part, State};
 use hale_model::products::roles;
@@ -49,7 +49,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
     let needs = deepest_first(&graph, &own);
     let age = facts.service().await?.and_then(|service| service.age);
     let opened_at = log::opened_at(facts.target());
-    let lasted = opened_at.map(|at| log::timestamp(SystemTime::now()).since(at));
+    let lasted = opened_at.map(|at| time::timestamp(SystemTime::now()).since(at));
     let mut has_returned = facts.cause().await?.is_some_and(|cause| cause.has_given_up);
     let mut stack = Stack {
         all_work: true,

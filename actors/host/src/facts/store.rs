@@ -4,7 +4,7 @@ use super::service::identify;
 use super::{Facts, Read, process};
 use crate::known_good::{DataRole, Snapshot};
 use crate::proc::{self, Process};
-use crate::{ReadError, address, work};
+use crate::{ReadError, address, reading};
 use hale_model::pattern::Pattern;
 use hale_model::products::{self, Product};
 use serde::Serialize;
@@ -76,7 +76,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Store> {
     };
     Ok(Some(Store {
         product: product.into(),
-        hazard: work::scan("the host's processes", examine).await?,
+        hazard: reading::scan("the host's processes", examine).await?,
     }))
 }
 
@@ -105,13 +105,13 @@ fn of_processes(product: &str, pids: &[i32]) -> Result<Option<String>, ReadError
             ));
         }
     }
-    if let Some(manager) = crate::boot::hazard::cluster_manager()? {
+    if let Some(manager) = crate::boot::cluster_manager()? {
         return Ok(Some(format!("{manager} may manage it")));
     }
 
     // A command line may hold a password, so only the name is shown.
     let is_tool = |(process, line): &(Process, String)| process.is_running() && TOOL.matches(line);
-    let tool = work::commands()?.into_iter().find(is_tool);
+    let tool = proc::commands()?.into_iter().find(is_tool);
     Ok(tool.map(|(process, _)| {
         format!(
             "a backup or migration is running ({}, process {})",

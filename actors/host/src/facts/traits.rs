@@ -1,9 +1,9 @@
 //! The lasting properties of a service that decide which repairs can apply to it.
 
-use super::{Facts, store, unit};
-use crate::ReadError;
+use super::{Facts, store};
 use crate::manager::Managed;
 use crate::unit::forbidden_restart::file_with_restart_no;
+use crate::{ReadError, tool};
 use hale_model::change::Part;
 
 /// What can be known before any incident.
@@ -50,7 +50,7 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
     };
 
     if let Some(own) = facts.unit().await?
-        && let Some(shown) = unit::show(&[&own.name], "Restart,FragmentPath,DropInPaths")
+        && let Some(shown) = tool::show(&[&own.name], "Restart,FragmentPath,DropInPaths")
             .await?
             .pop()
         && shown.get("Restart") == "no"

@@ -1,7 +1,8 @@
 //! `facts.trigger`: the timer, socket or path unit that activates a service.
 
-use super::{Facts, Read, unit};
-use crate::Properties;
+use super::{Facts, Read};
+use crate::time::seconds_in;
+use crate::{Properties, tool};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -82,7 +83,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Trigger> {
     let namesake = namesake.map(|stem| format!("{stem}.timer"));
     names.extend(namesake.as_deref());
     names.retain(|name| Kind::of(name).is_some());
-    let shown = unit::show(&names, PROPERTIES).await?;
+    let shown = tool::show(&names, PROPERTIES).await?;
     let existing = shown.iter().filter(|u| u.get("LoadState") != "not-found");
     let Some(shown) = existing.min_by_key(|u| u.get("ActiveState") == "active") else {
         return Ok(None);
@@ -91,7 +92,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Trigger> {
         .list("Triggers")
         .filter(|u| !is_instance(shown, u))
         .collect();
-    let activated = unit::show(&activated, "Id,LoadState,ActiveState").await?;
+    let activated = tool::show(&activated, "Id,LoadState,ActiveState").await?;
     Ok(Trigger::of(shown, activated.first(), monotonic_now()))
 }
 
@@ -132,29 +133,6 @@ impl Trigger {
     }
 }
 
-/// Parses a time span such as `1min 30s` (systemd.time(7)). Days and longer units are infinite.
-pub(crate) fn seconds_in(span: &str) -> f64 {
-    let seconds = |part: &str| {
-        let (number, unit) = part.split_at(part.find(char::is_alphabetic)?);
-        let scales = [
-            ("us", 1e-6),
-            ("ms", 1e-3),
-            ("s", 1.0),
-            ("min", 60.0),
-            ("h", 3600.0),
-            ("d", 86_400.0),
-            ("w", 604_800.0),
-            ("month", 2_629_800.0),
-            ("y", 31_557_600.0),
-        ];
-        let scale = scales.iter().find(|(name, _)| *name == unit);
-        Some(scale.map_or(f64::INFINITY, |(_, scale)| {
-            scale * number.parse::<f64>().unwrap_or(0.0)
-        }))
-    };
-    span.split_whitespace().filter_map(seconds).sum()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -172,11 +150,5 @@ mod tests {
         assert!(is_limited("trigger-limit-hit", 189));
         assert!(!is_limited("trigger-limit-hit", 191));
         assert!(!is_limited("service-start-limit-hit", 101));
-    }
-
-    #[test]
-    fn time_spans_are_parsed() {
-        let spans = ["2s", "1.500000s", "500ms", "0", "", "infinity"].map(seconds_in);
-        assert_eq!(spans, [2.0, 1.5, 0.5, 0.0, 0.0, f64::INFINITY]);
     }
 }

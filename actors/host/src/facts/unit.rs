@@ -7,13 +7,13 @@ mod steady;
 pub(super) use history::History;
 pub use steady::forget_units;
 
-use super::text::excerpt;
-use super::{Facts, Read, Tool, tool};
-use crate::ReadError;
+use super::{Facts, Read};
+use crate::text::excerpt;
+use crate::tool::{self, show};
 use crate::unit::intentionally_stopped::NEVER_STARTED;
 use crate::unit::sockets::{self, Socket};
 use crate::unit::{attribution, intentionally_stopped, last_run, settle_delay, start_blocker};
-use crate::{Properties, proc, systemd};
+use crate::{Properties, ReadError, proc, systemd};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -250,7 +250,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
     // systemd does not count a start by a socket as a restart. A large application may take a while
     // to fail, so the loop lasts until a run has outlasted those before it.
     if may_be_activated && !unit.is_down() {
-        let now = super::log::timestamp(std::time::SystemTime::now());
+        let now = crate::time::timestamp(std::time::SystemTime::now());
         let is_unproven = is_young || uptime < unit.history.longest_recent_run();
         let failures = if is_unproven {
             unit.history.failures_before(now)
@@ -309,22 +309,6 @@ async fn show_own(name: &str) -> Result<Properties, ReadError> {
     ];
     let shown = show(&[name], &properties.join(",")).await?.pop();
     shown.ok_or_else(|| ReadError::Unreadable(format!("systemd reports nothing about `{name}`")))
-}
-
-/// Returns the comma-separated properties of each unit.
-pub(crate) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
-    if let Some(pattern) = units.iter().find(|unit| unit.contains(['*', '?', '['])) {
-        let message = format!("`{pattern}` is a pattern; name a single unit");
-        return Err(ReadError::Malformed(message));
-    }
-    // Without a unit, `systemctl show` would describe the manager.
-    if units.is_empty() {
-        return Ok(vec![]);
-    }
-    let properties = format!("--property={properties}");
-    let arguments = [&[properties.as_str(), "--"], units].concat();
-    let output = Tool::SystemctlShow.run(&arguments).await?.checked();
-    Ok(Properties::parse_all(&output?.stdout))
 }
 
 async fn running_conflicts(shown: &Properties) -> Result<Vec<String>, ReadError> {

@@ -4,12 +4,10 @@ mod backend;
 
 pub use backend::is_intact_proxy_of;
 
-use super::{Facts, Read, Target, blocking, tool};
-use crate::ReadError;
-use crate::proc::sockets::Connection;
-use crate::proc::{self, requests};
+use super::{Facts, Read};
 use crate::proxy_config::{self, Upstream};
-use crate::traffic;
+use crate::sockets::{Connection, requests};
+use crate::{ReadError, Target, blocking, proc, tool, traffic};
 use futures_util::future::join_all;
 use hale_model::products::{self, roles};
 use serde::Serialize;
@@ -187,7 +185,7 @@ mod tests {
     async fn listen() -> (TcpListener, Connection) {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let line = format!("tcp LISTEN 0 9 {} *:*", socket.local_addr().unwrap());
-        (socket, proc::sockets::parse(&line).unwrap())
+        (socket, crate::sockets::parse(&line).unwrap())
     }
 
     #[tokio::test]

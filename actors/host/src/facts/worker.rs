@@ -1,10 +1,9 @@
 //! `facts.worker`: what a background worker waits for, and how it is connected to its broker.
 
-use super::{Facts, Read, blocking, process, tool};
-use crate::ReadError;
-use crate::proc::sockets::Connection;
+use super::{Facts, Read, process};
 use crate::proc::usage::{self, Wait};
-use crate::proc::{self, requests};
+use crate::sockets::{Connection, requests};
+use crate::{ReadError, blocking, proc, tool};
 use hale_model::products::{self, roles};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -228,7 +227,7 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proc::sockets::parse;
+    use crate::sockets::parse;
 
     const BROKER: &str = "tcp ESTAB 0 0 127.0.0.1:40000 127.0.0.1:5672 OWN";
     const CALL: &str = "tcp ESTAB 0 0 10.0.0.1:40001 10.0.0.2:443 OWN bytes_sent:90 lastsnd:7000";

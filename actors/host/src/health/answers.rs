@@ -23,10 +23,9 @@ pub(super) use protocols::fuzz;
 pub use store::open;
 
 use super::{Attempt, Failure, Server};
-use crate::facts::{Target, blocking};
 use crate::manager::Managed;
-use crate::proc;
 use crate::served::{self, Evidence};
+use crate::{Target, blocking, proc};
 use futures_util::future::join_all;
 use hale_model::sync::lock;
 use ports::Approach;

@@ -4,8 +4,8 @@
 //! server's response shows that it needs other settings. Only its port is then checked, so that a
 //! crash is still found. The sensor, the facts and the steps share this record, so they agree.
 
-use super::request::Request;
 use super::{Attempt, Failure, FailureKind, Probe, mismatch};
+use crate::http::Request;
 use crate::linger;
 use hale_model::sync::lock;
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! The HTTP check. The status and the expected text decide it, and the rest of the response is read
 //! in the background.
 
-use super::request::{Access, Options, Request};
 use super::response::{Response, Start, Stream};
 use super::{Attempt, Failure, FailureKind};
+use crate::http::{Access, Options, Request};
 use crate::{linger, tls};
 use hale_model::sync::lock;
 use rustls::client::ResolvesClientCert;

@@ -4,10 +4,10 @@
 //! be broken, so it stays an outage.
 
 use super::http::Seen;
-use super::request::Request;
 use super::response::status;
 use super::{Failure, FailureKind};
 use crate::clients::postgres::SSL_REQUEST;
+use crate::http::Request;
 use crate::{linger, tls};
 use rustls::{AlertDescription, Error};
 use std::time::Duration;

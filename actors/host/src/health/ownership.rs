@@ -3,7 +3,7 @@
 use super::{Failure, FailureKind};
 use crate::manager::Managed;
 use crate::proc::{self, Descriptor, net};
-use crate::{Optional, ReadError, work};
+use crate::{Optional, ReadError, reading};
 use hale_model::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -50,7 +50,7 @@ pub(super) fn is_known(address: SocketAddr, inode: u64) -> bool {
 pub(super) async fn verify(address: SocketAddr, owner: &Managed) -> Result<SocketAddr, Failure> {
     let unreadable = |error: ReadError| Failure::new(FailureKind::Other, error);
     let mut known = lock(&KNOWN).get(&address).cloned().unwrap_or_default();
-    let listener = work::scan("the TCP sockets", move || net::listener(address))
+    let listener = reading::scan("the TCP sockets", move || net::listener(address))
         .await
         .map_err(unreadable)?;
     let inode = listener.map(|listener| listener.inode);
@@ -77,7 +77,7 @@ pub(super) async fn verify(address: SocketAddr, owner: &Managed) -> Result<Socke
         lock(&KNOWN).insert(address, known);
         Ok(result)
     };
-    work::scan("the TCP sockets", examine)
+    reading::scan("the TCP sockets", examine)
         .await
         .map_err(unreadable)?
 }

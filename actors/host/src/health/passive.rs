@@ -79,7 +79,7 @@ async fn drained(address: SocketAddr) -> Result<(), Failure> {
 async fn read<T: Send + 'static>(
     table: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, Failure> {
-    let result = crate::work::scan("the TCP sockets", table).await;
+    let result = crate::reading::scan("the TCP sockets", table).await;
     result.map_err(|error| Failure::new(FailureKind::Other, error))
 }
 

@@ -2,7 +2,7 @@
 
 use super::Failure;
 use crate::proc::{self, net};
-use crate::{facts, tcp};
+use crate::{address, tcp};
 use hale_model::sync::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,7 +19,7 @@ pub(super) async fn check(address: &str) -> Result<(), Failure> {
     let address = tcp::probe(address).await?;
     // The kernel responds for a suspended server until its accept queue is full. Complete
     // connections fill it even if the server has no other clients.
-    if facts::port::is_own_address(address.ip()) && is_suspended(address.port()) {
+    if address::is_own_address(address.ip()) && is_suspended(address.port()) {
         TcpStream::connect(address).await?;
     }
     Ok(())

@@ -33,10 +33,7 @@ fn identity(pid: i32) -> Option<(i32, u64)> {
 pub(crate) async fn state(program: &Managed) -> Result<State, ReadError> {
     let key = format!("{program:?}");
     let mut known = lock(&KNOWN).get(&key).cloned().unwrap_or_default();
-    let (mut state, now) = (
-        State::Running,
-        crate::facts::log::timestamp(SystemTime::now()),
-    );
+    let (mut state, now) = (State::Running, crate::time::timestamp(SystemTime::now()));
     if known
         .process
         .is_none_or(|process| identity(process.0) != Some(process))

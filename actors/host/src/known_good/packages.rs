@@ -9,7 +9,7 @@ pub use keeper::PackageKeeper;
 use super::snapshot::changed_at;
 use super::{Snapshot, layout};
 use crate::ReadError;
-use crate::facts::Tool;
+use crate::tool::Tool;
 use hale_model::Timestamp;
 use hale_model::change::{Change, Part};
 use serde::{Deserialize, Serialize};

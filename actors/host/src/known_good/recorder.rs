@@ -11,9 +11,9 @@ mod usage;
 
 use super::watch::Watch;
 use super::{Store, now};
-use crate::Properties;
-use crate::facts::{Facts, blocking};
+use crate::facts::Facts;
 use crate::proc::{self, Process};
+use crate::{Properties, blocking};
 use hale_model::{ServiceName, Timestamp};
 use probation::Probation;
 use replication::Replication;

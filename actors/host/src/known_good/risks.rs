@@ -6,8 +6,8 @@ mod paths;
 
 use super::scan::Scan;
 use super::{Snapshot, differences, mask, service_of};
-use crate::facts::{Facts, Target, blocking, tool, unit};
-use crate::{Properties, ReadError, path};
+use crate::facts::Facts;
+use crate::{Properties, ReadError, Target, blocking, config_test, path, tool};
 use hale_model::change::{Change, Part, State};
 use hale_model::human::size;
 use hale_model::risk::{Kind, Risk};
@@ -48,7 +48,7 @@ pub async fn of_start(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
     // What the running process has loaded needs no test.
     let tested = match known.is_none() || !changes.is_empty() {
         true => {
-            Box::pin(tool::config_test(&with_test(
+            Box::pin(config_test::of_target(&with_test(
                 facts.target(),
                 known.as_deref(),
             )))
@@ -61,7 +61,7 @@ pub async fn of_start(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
         .text("unit")
         .filter(|_| crate::systemd::is_booted())
     {
-        Some(name) => unit::show(&[name], PROPERTIES).await?.pop(),
+        Some(name) => tool::show(&[name], PROPERTIES).await?.pop(),
         None => None,
     };
     let (known, is_valid) = (known.unwrap_or_default(), matches!(tested, Some((true, _))));

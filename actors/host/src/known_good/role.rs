@@ -9,7 +9,7 @@ use super::DataRole;
 use crate::clients::{Error, Refusal, is_server};
 use crate::facts::Facts;
 use crate::proc::{self, Process};
-use crate::{ReadError, systemd, work};
+use crate::{ReadError, reading, systemd};
 use hale_model::sync::lock;
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -71,7 +71,7 @@ pub(super) async fn processes(
         let children = all.iter().filter(|p| p.parent == main.pid).map(|p| p.pid);
         Ok((main.clone(), children.collect::<Vec<_>>()))
     };
-    work::scan("the server's processes", find).await
+    reading::scan("the server's processes", find).await
 }
 
 /// Runs a query, unless the server has rejected this login before. It logs each rejection.

@@ -1,11 +1,12 @@
 //! A service's processes and sockets, and when it last tried to load its files.
 
 use super::{Snapshot, now};
-use crate::facts::{self, Facts, blocking};
+use crate::facts::Facts;
+use crate::health::configured;
 use crate::journal::Query;
 use crate::proc::net::{self, TcpState};
 use crate::proc::{self, Descriptor, Process};
-use crate::{Optional, Properties, ReadError, belonging, path, systemd};
+use crate::{Optional, Properties, ReadError, belonging, blocking, path, systemd, tool};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Kind, Part, State};
 use rustix::time::{ClockId, clock_gettime};
@@ -66,14 +67,14 @@ impl Running {
     pub(super) async fn read(facts: &Facts, known: Option<Properties>) -> Result<Self, ReadError> {
         let name = facts.target().text("unit").filter(|_| systemd::is_booted());
         let unit = match (known, name) {
-            (None, Some(name)) => facts::unit::show(&[name], PROPERTIES).await?.pop(),
+            (None, Some(name)) => tool::show(&[name], PROPERTIES).await?.pop(),
             (known, _) => known,
         };
         let pids = match unit {
             Some(_) => None,
             None => facts.service().await?.map(|service| service.pids.clone()),
         };
-        let port = facts::port::number(facts.target()).await;
+        let port = configured::port(facts.target()).await;
         blocking(move || Self::of(unit, pids.unwrap_or_default(), port)).await?
     }
 
@@ -239,7 +240,7 @@ impl Running {
     async fn logged_reload(&self) -> Option<Timestamp> {
         let query = Query::latest(1).this_boot().unit(self.unit.as_ref()?.id());
         let query = query.matching(&[UNIT_RELOADING]);
-        let entries = facts::journal().readable_entries(&query, "_PID").await;
+        let entries = tool::journal().readable_entries(&query, "_PID").await;
         entries.ok()?.pop()?.time()
     }
 }

@@ -246,7 +246,7 @@ pub(super) fn changed_at(metadata: &Metadata) -> Timestamp {
 pub(super) fn modified_at(metadata: &Metadata) -> Timestamp {
     metadata
         .modified()
-        .map(crate::facts::log::timestamp)
+        .map(crate::time::timestamp)
         .unwrap_or_default()
 }
 

@@ -11,7 +11,7 @@ mod unused;
 use super::adopt::Loads;
 use super::capture::Capture;
 use super::*;
-use crate::facts::Target;
+use crate::Target;
 use crate::path::Control;
 use hale_model::change::{Kind, Part};
 use serde_json::json;

@@ -8,7 +8,7 @@ mod extent;
 pub(super) mod git;
 mod history;
 mod outline;
-mod roots;
+pub(crate) mod roots;
 mod versions;
 mod walk;
 

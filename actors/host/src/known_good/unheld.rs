@@ -8,7 +8,8 @@ use super::tree::{self, MAX_BURST_GAP, written_at};
 use super::{
     Place, Purpose, RECENT_PERIOD, Snapshot, blame, compare, layout, own_snapshot, versions,
 };
-use crate::facts::{Facts, blocking};
+use crate::blocking;
+use crate::facts::Facts;
 use crate::path::{Last, Resolved};
 use hale_model::change::{Change, Part, State};
 use hale_model::{ServiceName, Timestamp};
@@ -228,6 +229,6 @@ fn installed_at(plugin: &Resolved) -> Option<Timestamp> {
     let entries = plugin.entries().ok()?.take(MAX_ENTRIES);
     let code = entries.filter(|entry| is_code(entry.file_name().as_ref()));
     let times = code.filter_map(|entry| Some(written_at(&entry.metadata().ok()?)));
-    let created_at = own.created().ok().map(crate::facts::log::timestamp);
+    let created_at = own.created().ok().map(crate::time::timestamp);
     times.chain(created_at).max()
 }

@@ -1,9 +1,9 @@
 //! Finds a service that runs without the volume that held its data. Its checks pass all the same.
 
 use super::{Purpose, RECENT_PERIOD, Snapshot, now, own_snapshot};
-use crate::ReadError;
-use crate::facts::{Facts, blocking};
+use crate::facts::Facts;
 use crate::proc::mounts;
+use crate::{ReadError, blocking};
 use hale_model::change::{Change, Kind, Part};
 use std::path::{Path, PathBuf};
 

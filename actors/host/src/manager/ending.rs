@@ -1,7 +1,7 @@
 //! Finds out from a supervisor's log whether a process crashed, or was ended on request.
 
 use super::{State, Status, Supervisor, exits, supervisor};
-use crate::{path, work};
+use crate::{path, reading};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
@@ -56,7 +56,7 @@ impl Supervisor {
 
 async fn pm2_log(home: &Path) -> Option<String> {
     let file = home.join("pm2.log");
-    let log = work::scan("pm2's log", move || Ok(tail(&file))).await;
+    let log = reading::scan("pm2's log", move || Ok(tail(&file))).await;
     log.ok()?
 }
 

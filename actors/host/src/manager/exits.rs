@@ -4,7 +4,7 @@
 //! Accepting a connection is such a turn, so the connection is opened while the program still runs.
 
 use super::{RESPONSE_TIMEOUT, State, Status, ask, supervisor};
-use crate::facts::log::timestamp;
+use crate::time::timestamp;
 use crate::{path, proc};
 use hale_model::Timestamp;
 use hale_model::sync::lock;

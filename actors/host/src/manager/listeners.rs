@@ -1,10 +1,9 @@
 //! The addresses at which the clients on this host reach a service. Everything here blocks.
 
 use super::Status;
-use crate::ReadError;
 use crate::container::Forward;
-use crate::facts::port;
 use crate::proc::{self, Descriptor, Process, net, sock_diag};
+use crate::{ReadError, address};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -97,7 +96,7 @@ fn likely_listeners(mut by_age: Vec<Process>) -> Vec<Process> {
 /// address that another host has at the moment.
 fn one_per_port(sockets: impl Iterator<Item = (SocketAddr, u64)>) -> BTreeMap<SocketAddr, u64> {
     let mut all = Vec::from_iter(sockets.map(|(address, inode)| (reachable(address), inode)));
-    all.retain(|(address, _)| port::is_own_address(address.ip()));
+    all.retain(|(address, _)| address::is_own_address(address.ip()));
     all.sort_by_key(|(address, _)| (address.port(), !address.ip().is_loopback(), *address));
     all.dedup_by_key(|(address, _)| address.port());
     all.into_iter().collect()

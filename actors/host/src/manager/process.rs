@@ -2,9 +2,8 @@
 
 use super::{State, Status};
 use crate::belonging::{self, PidFile};
-use crate::facts::{Target, port};
 use crate::proc::{self, net};
-use crate::{ReadError, address, work};
+use crate::{ReadError, Target, address, reading};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,12 +45,12 @@ impl ByHand {
     /// Returns `None` if nothing in its settings refers to this host.
     pub(super) async fn status(&self) -> Result<Option<Status>, ReadError> {
         let ports = match &self.address {
-            Some((host, ports)) if port::is_this_host(host).await => ports.clone(),
+            Some((host, ports)) if address::is_this_host(host).await => ports.clone(),
             _ if self.pid_file.is_none() => return Ok(None),
             _ => BTreeSet::new(),
         };
         let own = self.clone();
-        work::scan("its processes", move || own.read(ports).map(Some)).await
+        reading::scan("its processes", move || own.read(ports).map(Some)).await
     }
 
     fn read(&self, ports: BTreeSet<u16>) -> Result<Status, ReadError> {

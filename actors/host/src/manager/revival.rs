@@ -1,7 +1,7 @@
 //! What a manager would start again after a reboot. Everything here blocks.
 
 use super::Supervisor;
-use crate::facts::log::timestamp;
+use crate::time::timestamp;
 use crate::{path, systemd};
 use hale_model::Timestamp;
 use serde::Deserialize;

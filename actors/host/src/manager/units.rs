@@ -1,7 +1,7 @@
 //! A system unit, which may be the one that systemd has generated for an init script.
 
 use super::{State, Status};
-use crate::{Properties, ReadError, belonging, proc, systemd, work};
+use crate::{Properties, ReadError, belonging, proc, reading, systemd};
 
 const PROPERTIES: &str = "Id,ActiveState,SubState,Result,Type,RemainAfterExit";
 
@@ -9,7 +9,7 @@ const PROPERTIES: &str = "Id,ActiveState,SubState,Result,Type,RemainAfterExit";
 pub(super) async fn pids(unit: &str) -> Result<Vec<i32>, ReadError> {
     let unit = unit.to_owned();
     let read = move || Ok(belonging::without_sessions(&unit, proc::in_unit(&unit)?));
-    work::scan("its processes", read).await
+    reading::scan("its processes", read).await
 }
 
 /// Reads a unit. Only one without a process needs a query of systemd.
@@ -18,7 +18,7 @@ pub(super) async fn status(unit: &str) -> Result<Status, ReadError> {
     if status.pids.is_empty() {
         let units = [unit.to_owned()];
         let show = move || systemd::show_blocking(&units, PROPERTIES);
-        let shown = work::scan("its unit", show).await?;
+        let shown = reading::scan("its unit", show).await?;
         status.state = shown.first().map_or(State::Down, without_process);
     }
     Ok(status)

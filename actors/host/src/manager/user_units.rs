@@ -2,7 +2,7 @@
 //! its rights, and the output is no more trusted than a response of pm2.
 
 use super::{RESPONSE_TIMEOUT, State, Status};
-use crate::facts::log::timestamp;
+use crate::time::timestamp;
 use crate::unit::sockets;
 use crate::{Properties, ReadError, Runner, path, proc};
 use hale_model::Timestamp;

@@ -1,6 +1,7 @@
 //! The fuzz target for the kernel's tables and socket events, and the output of `ss`.
 
-use super::{closed, descriptor, links, mounts, net, sock_diag, sockets};
+use super::{closed, descriptor, links, mounts, net, sock_diag};
+use crate::sockets;
 use hale_hostile::Parser;
 use std::os::unix::ffi::OsStrExt;
 

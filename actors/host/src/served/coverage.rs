@@ -2,8 +2,7 @@
 
 use super::Watch;
 use super::logs::{self, Tail};
-use crate::facts::health;
-use crate::health::{Probe, answers};
+use crate::health::{Probe, answers, configured};
 use crate::manager::Managed;
 use hale_model::sync::lock;
 use std::path::PathBuf;
@@ -77,7 +76,7 @@ impl Watch {
     /// Describes the evidence and its gap. `others` names the evidence from sensors, and `is_proxied`
     /// is true if a proxy logs its requests.
     pub fn coverage(&self, others: &[&str], is_proxied: bool) -> Coverage {
-        let probes = health::probes(&self.target);
+        let probes = configured::probes(&self.target);
         let proven = answers::proven(self.name());
         let mut seen =
             Vec::from_iter(

@@ -7,7 +7,7 @@ use super::peers::Peers;
 use super::queues::{Queues, RedisServer};
 use super::signs::{self, Evidence, Sign};
 use super::usual::{Assessment, Circumstances, Usual};
-use crate::facts::Target;
+use crate::Target;
 use crate::health::Failure;
 use crate::proc::Process;
 use crate::proc::namespace::Network;

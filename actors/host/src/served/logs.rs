@@ -3,9 +3,8 @@
 use super::MAX_POLL_BYTES;
 use super::formats::Format;
 use super::line;
-use crate::facts::Target;
 use crate::proc::{self, Descriptor, View};
-use crate::{path, proxy_config};
+use crate::{Target, path, proxy_config};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@
 //! whether Hale looks further, but never that a service has failed.
 
 use super::habit::{Habit, MAX_CONFIRMED_POLLS, MAX_UNCONFIRMED_POLLS, MIN_POLLS};
-use crate::facts::cause::UNCAUGHT;
+use crate::text::UNCAUGHT;
 use hale_model::template;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

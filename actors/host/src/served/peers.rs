@@ -4,8 +4,9 @@
 //! then shows why its clients fail.
 
 use super::messages::is_complaint;
-use crate::facts::{Facts, Target, log};
+use crate::facts::{Facts, log};
 use crate::proc::net::TcpSocket;
+use crate::{Target, time};
 use hale_model::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,7 +56,7 @@ impl Peers {
     pub(super) fn restart(&mut self, age: Duration) {
         *self = Self {
             standing: std::mem::take(&mut self.standing),
-            started_at: Some(log::timestamp(SystemTime::now()).minus(age)),
+            started_at: Some(time::timestamp(SystemTime::now()).minus(age)),
             ..Self::default()
         };
     }
@@ -70,7 +71,7 @@ impl Peers {
             }
             if self.standing.contains(port) {
                 self.seen_at
-                    .insert(*port, log::timestamp(SystemTime::now()));
+                    .insert(*port, time::timestamp(SystemTime::now()));
             }
         }
         self.connections = current;

@@ -10,10 +10,9 @@ pub use redis::RedisServer;
 
 use super::backlog::{Activity, Backlog};
 use super::peers::Peers;
-use crate::facts::Target;
 use crate::manager::Managed;
 use crate::proc::usage::Counters;
-use crate::{ReadError, work};
+use crate::{ReadError, Target, reading};
 use hale_model::products::roles::RABBITMQ_PORTS;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -67,7 +66,7 @@ impl Worker {
         }
         self.pids.sort_unstable();
         let pids = self.pids.clone();
-        let counters = work::scan("its processes", move || Counters::of(&pids)).await?;
+        let counters = reading::scan("its processes", move || Counters::of(&pids)).await?;
 
         let reading = (Instant::now(), self.pids.clone(), counters);
         let Some((at, pids, before)) = self.reading.replace(reading) else {

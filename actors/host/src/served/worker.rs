@@ -21,7 +21,7 @@ pub(super) struct Worker {
 }
 
 pub(super) fn is_error(line: &str) -> bool {
-    crate::facts::cause::UNCAUGHT.matches(line) || ERROR_LEVEL.matches(line)
+    crate::text::UNCAUGHT.matches(line) || ERROR_LEVEL.matches(line)
 }
 
 impl Worker {

@@ -1,11 +1,10 @@
 //! The usual signs that a starting or recovering service makes progress.
 
 use super::usage::{Paths, Usage};
-use crate::facts::Target;
 use crate::journal::{Entry, Query};
-use crate::proc::{self, requests, sockets};
+use crate::sockets::{self, requests};
 use crate::unit::state;
-use crate::{Properties, ReadError, Runner, http, work};
+use crate::{Properties, ReadError, Runner, Target, http, proc, reading};
 use hale_model::log_meaning::{Meaning, is_any, without_time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -60,7 +59,7 @@ impl Observation {
         let url = service
             .text("health_url")
             .filter(|_| !crate::traffic::is_deadlocked(&pids));
-        let on_disk = work::scan("its files", move || {
+        let on_disk = reading::scan("its files", move || {
             let lines =
                 paths.recent_lines(MAX_LINE_AGE, unhealthy_for.max(MAX_LINE_AGE), MAX_LINES);
             Ok((Usage::of(&pids, &paths), lines))
@@ -117,7 +116,7 @@ async fn journal_lines(unit: &str, runner: Runner) -> Result<Vec<String>, ReadEr
     let own = format!("_SYSTEMD_UNIT={unit}");
     let query = Query::latest(MAX_LINES).this_boot().matching(&[&own]);
     let entries = state::journal(&query, runner).await?;
-    let now = crate::facts::log::timestamp(std::time::SystemTime::now());
+    let now = crate::time::timestamp(std::time::SystemTime::now());
     let line = |entry: &Entry| {
         let at = entry.time().filter(|at| now.since(*at) < MAX_LINE_AGE)?;
         let message = entry.field("MESSAGE").filter(|m| !m.starts_with(' '))?;
@@ -128,7 +127,7 @@ async fn journal_lines(unit: &str, runner: Runner) -> Result<Vec<String>, ReadEr
 
 async fn health_response(
     url: Option<&str>,
-    check: Option<&crate::health::Request>,
+    check: Option<&crate::http::Request>,
 ) -> Option<http::Response> {
     if check.is_some_and(crate::health::is_unfit) {
         return None;

@@ -3,8 +3,8 @@
 
 use super::MAX_STARTUP_AGE;
 use crate::Properties;
-use crate::facts::trigger::seconds_in;
 use crate::known_good::{Habits, Snapshot};
+use crate::time::seconds_in;
 use hale_model::Timestamp;
 use hale_model::sync::lock;
 use std::collections::BTreeMap;

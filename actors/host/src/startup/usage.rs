@@ -1,9 +1,8 @@
 //! Reads a service's resource usage, data files and log files.
 
-use crate::facts::{Target, log};
 use crate::path::{self, Last};
-use crate::proc::{self, data_files::is_outside_data};
-use crate::{Optional, Properties, ReadError, files};
+use crate::proc::data_files::is_outside_data;
+use crate::{Optional, Properties, ReadError, Target, files, log_lines, proc};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -55,7 +54,7 @@ impl Paths {
             .filter(|(_, at)| is_recent(at));
         let tail = |(path, modified): (PathBuf, SystemTime)| {
             let bytes = files::read_end(&path, TAIL_BYTES)?;
-            let all = log::lines_within(&String::from_utf8_lossy(&bytes), modified, max_age);
+            let all = log_lines::lines_within(&String::from_utf8_lossy(&bytes), modified, max_age);
             Some(all.into_iter().rev().take(lines))
         };
         logs.filter_map(tail).flatten().collect()

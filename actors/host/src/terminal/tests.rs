@@ -104,7 +104,7 @@ fn eventually<T>(mut find: impl FnMut() -> Option<T>) -> T {
 
 #[test]
 fn only_typing_in_a_live_session_is_input() {
-    let began = crate::facts::log::timestamp(SystemTime::now()).minus(Duration::from_secs(2));
+    let began = crate::time::timestamp(SystemTime::now()).minus(Duration::from_secs(2));
     let mut shell = Shell::open();
     assert_eq!(shell.session().unwrap().input(), None);
     assert_eq!(shell.tell("idle", Timestamp::default()), 0);

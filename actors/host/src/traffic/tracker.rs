@@ -2,7 +2,7 @@
 
 use super::{HANG_TIMEOUT, Traffic};
 use crate::proc::closed::Closed;
-use crate::proc::sockets::Connection;
+use crate::sockets::Connection;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 

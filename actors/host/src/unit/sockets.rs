@@ -92,7 +92,7 @@ pub(crate) async fn is_on_demand(unit: &str) -> bool {
         return known;
     }
 
-    let shown = crate::facts::unit::show(&[unit], "TriggeredBy,UnitFileState").await;
+    let shown = crate::tool::show(&[unit], "TriggeredBy,UnitFileState").await;
     let is_it =
         |unit: &Properties| !names(unit).is_empty() && unit.get("UnitFileState") != "enabled";
     let found = shown.is_ok_and(|all| all.iter().any(is_it));

@@ -4,8 +4,8 @@
 //! just before it runs the scripts that may stop a unit, and renames them just afterwards. Their birth
 //! and change times thus exclude even a stop that an operator made a moment before the upgrade.
 
-use crate::facts::Tool;
-use crate::facts::log::timestamp;
+use crate::time::timestamp;
+use crate::tool::Tool;
 use hale_model::Timestamp;
 use std::os::unix::fs::MetadataExt;
 
@@ -14,7 +14,7 @@ const CONTROL_DIRECTORY: &str = "/var/lib/dpkg/info";
 /// Returns the package whose finished upgrade has stopped an enabled unit at this time. If that cannot
 /// be read, the stop counts as an operator's.
 pub async fn that_stopped(unit: &str, at: Timestamp) -> Option<String> {
-    let shown = crate::facts::unit::show(&[unit], "FragmentPath,UnitFileState")
+    let shown = crate::tool::show(&[unit], "FragmentPath,UnitFileState")
         .await
         .ok()?
         .pop()?;

@@ -84,7 +84,7 @@ pub(crate) fn on(
         Some(proc::of(*pid).stat().ok()?.parent).filter(|parent| *parent > 0)
     });
     let exempt = Vec::from_iter(above.chain(own.iter().copied()));
-    for (process, line) in super::commands()? {
+    for (process, line) in crate::proc::commands()? {
         if exempt.contains(&process.pid) || process.parent == node || !process.is_running() {
             continue;
         }

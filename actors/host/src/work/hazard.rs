@@ -1,8 +1,9 @@
 //! Finds what makes a restart harmful or ineffective: the service holds data that would be lost,
 //! an operator is working on it, or it is blocked on something that a restart does not change.
 
-use super::scan;
-use crate::proc::{self, Process, data_files, file_locks, net, requests, sockets};
+use crate::proc::{self, Process, data_files, file_locks, net};
+use crate::reading::scan;
+use crate::sockets::{self, requests};
 use crate::{ReadError, Runner};
 use hale_model::products::roles;
 use std::collections::BTreeSet;
@@ -89,7 +90,7 @@ fn find(pids: &[i32]) -> Result<Option<Hazard>, ReadError> {
         return Ok(Some(Hazard::Debugged(process.pid)));
     }
     if own.iter().any(Process::is_suspended) {
-        let mut all = super::commands()?.into_iter();
+        let mut all = crate::proc::commands()?.into_iter();
         if let Some((_, line)) = all.find(|(p, line)| p.is_active() && copies(line)) {
             return Ok(Some(Hazard::Copied(line)));
         }

@@ -46,7 +46,7 @@ pub async fn on_unit(unit: &str, runner: Runner) -> Result<Option<ManualWork>, R
     let shown = Systemd::new(runner).show_one(unit, PROPERTIES).await?;
     for _ in 0..MAX_SCANS {
         let (unit, shown) = (unit.to_owned(), shown.clone());
-        match super::scan("the host's open files", move || scan(&unit, &shown)).await? {
+        match crate::reading::scan("the host's open files", move || scan(&unit, &shown)).await? {
             Scan::Found(work) => return Ok(Some(work)),
             Scan::Retry => tokio::time::sleep(SCAN_INTERVAL).await,
             Scan::Clear => break,
@@ -79,7 +79,7 @@ fn scan(unit: &str, shown: &Properties) -> Result<Scan, ReadError> {
     }
     // An unreadable process must not hide the work of a later one.
     let mut outcome = Ok(Scan::Clear);
-    for (process, command) in super::commands()? {
+    for (process, command) in crate::proc::commands()? {
         let (pid, age) = (process.pid, process.elapsed());
         if !process.is_active() || exempt.contains(&pid) || !proc::is_on_host(pid) {
             continue;

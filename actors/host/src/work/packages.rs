@@ -34,7 +34,7 @@ fn is_fresh(file: &Path, now: SystemTime) -> bool {
 
 /// Returns the command line of a package manager that is running on the host itself.
 pub fn installer() -> Result<Option<String>, ReadError> {
-    let mut all = super::commands()?.into_iter();
+    let mut all = crate::proc::commands()?.into_iter();
     let found = all.find(|(process, line)| {
         (installs(line) || is_updater(line) && holds_rpm_lock(process.pid))
             && proc::is_on_host(process.pid)

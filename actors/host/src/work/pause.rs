@@ -2,13 +2,13 @@
 //! A new process would not know of the pause, and would take the work that is being held back.
 
 use crate::facts::service::Service;
-use crate::facts::text::excerpt;
-use crate::facts::{Facts, log, tool};
+use crate::facts::{Facts, log};
 use crate::journal::Query;
 use crate::proc::usage::{self, Standstill, Wait};
 use crate::proc::{self, Process, net};
+use crate::text::excerpt;
 use crate::unit::state;
-use crate::{ReadError, work};
+use crate::{ReadError, reading, time, tool};
 use hale_model::Timestamp;
 use hale_model::pattern::Pattern;
 use hale_model::products::{PROXY_PROGRAMS, roles};
@@ -44,7 +44,7 @@ pub async fn refuses_requests(facts: &Facts) -> Result<bool, ReadError> {
 /// # Errors
 /// If its processes or its log cannot be read.
 pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadError> {
-    let (main, waiting, is_quiet) = work::scan("its threads", move || {
+    let (main, waiting, is_quiet) = reading::scan("its threads", move || {
         let mut processes = proc::existing(&pids)?;
         processes.retain(Process::is_running);
         processes.sort_by_key(|process| (process.started_ticks, process.pid));
@@ -120,7 +120,7 @@ async fn lines(facts: &Facts, main: &Process) -> Result<Vec<(Timestamp, String)>
         lines.extend(dated);
     }
 
-    let started_at = log::timestamp(SystemTime::now()).minus(main.elapsed());
+    let started_at = time::timestamp(SystemTime::now()).minus(main.elapsed());
     lines.retain(|(at, _)| *at >= started_at);
     Ok(lines)
 }

@@ -3,7 +3,7 @@
 use super::walk::Found;
 use super::{Wanted, select, size};
 use crate::actions::{ActionError, Stop, Tools};
-use hale_host::files::cutting::{self, CATCH_UP_TIMEOUT, Cut};
+use hale_host::cutting::{self, CATCH_UP_TIMEOUT, Cut};
 use hale_host::files::{log_name, open};
 use hale_playbooks::Env;
 use hale_playbooks::steps::file::{FileOperation, FileStep};

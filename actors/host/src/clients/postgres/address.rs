@@ -228,7 +228,7 @@ impl Address {
         let peer_socket = peer_socket.map(Path::to_owned);
         let login = linger::complete(Box::pin(async move {
             match peer_socket {
-                Some(socket) => crate::account::as_owner(&socket, login).await,
+                Some(socket) => crate::login::as_owner(&socket, login).await,
                 None => Ok(login.await),
             }
         }));

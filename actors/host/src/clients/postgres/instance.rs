@@ -6,7 +6,7 @@
 use super::{CONNECT_TIMEOUT, Failure, Query};
 use crate::clients::{Error, Refusal, Rows};
 use crate::path::{self, Access, Last};
-use crate::{ReadError, Stop, account, linger, proc};
+use crate::{ReadError, Stop, account, linger, login, proc};
 use serde_json::Value;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -174,7 +174,7 @@ impl Instance {
                 return Err(io::Error::other("it leads to another account's socket"));
             }
             let connect = UnixStream::connect(socket.pinned_path(Access::Connect)?);
-            let stream = account::as_user(uid, Box::pin(connect)).await??;
+            let stream = login::as_user(uid, Box::pin(connect)).await??;
             if stream.peer_cred()?.uid() != uid {
                 return Err(io::Error::other("its owner does not run the server"));
             }

@@ -2,12 +2,11 @@
 //! client, such as a migration, still blocks the service after a restart. Its own would be released.
 
 use super::{Databases, Instance};
-use crate::clients::Error;
-use crate::facts::database::{typed, within};
-use crate::facts::port::is_this_host;
-use crate::proc::sockets::{self, Connection};
-use crate::proc::{self, Process, requests};
-use crate::{ReadError, Runner, work};
+use crate::address::is_this_host;
+use crate::clients::{Error, typed, within};
+use crate::proc::{self, Process};
+use crate::sockets::{self, Connection, requests};
+use crate::{ReadError, Runner, reading};
 use hale_model::products::POSTGRESQL_PORT;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +73,7 @@ impl Databases {
                 tokio::time::sleep(SAMPLE_INTERVAL).await;
             }
             let own = BTreeSet::from_iter(pids().await?);
-            let mut servers = work::scan("the host's processes", work::commands).await?;
+            let mut servers = reading::scan("the host's processes", proc::commands).await?;
             servers.retain(|(process, _)| SERVER_PROGRAMS.contains(&process.name.as_str()));
             let is_client = |s: &proc::net::TcpSocket| ports.contains(&s.remote_address.port());
             if own.is_empty() || servers.is_empty() && !proc::net::tcp()?.iter().any(is_client) {

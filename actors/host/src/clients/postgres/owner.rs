@@ -6,8 +6,7 @@
 use super::instance::SESSION_OPTIONS;
 use super::{DEFAULT_NAME, Instance, Query};
 use crate::clients::{Error, MAX_RESULT_BYTES, Refusal, Rows, options, own_port, shortened};
-use crate::facts::Target;
-use crate::{ReadError, Runner, Stop, command};
+use crate::{ReadError, Runner, Stop, Target, command};
 use hale_model::products::POSTGRESQL_PORT;
 use serde_json::Value;
 

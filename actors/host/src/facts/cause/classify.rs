@@ -1,15 +1,15 @@
 //! Decides on the cause. The rules are pure functions of the evidence, and the first that applies wins.
 
-use super::evidence::{Evidence, UNCAUGHT};
+use super::evidence::Evidence;
 use super::{Cause, Kind};
 use crate::facts::database::State;
 use crate::facts::health::Health;
-use crate::facts::log::{Author, Line};
 use crate::facts::port::Port;
-use crate::facts::text::excerpt;
 use crate::facts::unit::Unit;
 use crate::health::FailureKind;
+use crate::log_lines::{Author, Line};
 use crate::startup::Startup;
+use crate::text::{UNCAUGHT, excerpt};
 use crate::traffic::HANG_TIMEOUT;
 use std::ops::RangeInclusive;
 

@@ -3,10 +3,10 @@
 use super::evidence::Evidence;
 use super::patterns::Test;
 use super::{Kind, blocking};
-use crate::facts::{Facts, tool};
+use crate::facts::Facts;
 use crate::known_good::{self, Snapshot};
 use crate::unit::last_run;
-use crate::{ReadError, path};
+use crate::{ReadError, config_test, path};
 use hale_model::Timestamp;
 use hale_model::change::{self, Change, Part, State};
 use std::os::unix::fs::MetadataExt;
@@ -161,7 +161,7 @@ pub(super) async fn retest(facts: &Facts, evidence: &mut Evidence) {
         && evidence
             .logged(|_| true)
             .is_some_and(|cause| cause.kind == Kind::BadConfig)
-        && tool::config_test(facts.target())
+        && config_test::of_target(facts.target())
             .await
             .is_some_and(|(is_valid, _)| is_valid)
     {

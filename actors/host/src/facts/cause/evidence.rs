@@ -6,15 +6,16 @@ use super::{Cause, Kind};
 use crate::facts::database::State;
 use crate::facts::dependencies::Dependencies;
 use crate::facts::health::Health;
-use crate::facts::log::{Author, Line};
 use crate::facts::port::Port;
 use crate::facts::service::Service;
-use crate::facts::text::{Pattern, excerpt};
 use crate::facts::unit::Unit;
 use crate::known_good::Snapshot;
+use crate::log_lines::{Author, Line};
+use crate::text::{UNCAUGHT, excerpt};
 use hale_model::Timestamp;
 use hale_model::change::{self, Change};
 use hale_model::log_meaning::{Meaning, is_any, without_time};
+use hale_model::pattern::Pattern;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,11 +29,6 @@ const NOT_WORK: [Meaning; 3] = [
     Meaning::MentionsTimeout,
     Meaning::Continuation,
 ];
-
-/// How runtimes report an uncaught error. A server's lines about its exit follow it.
-pub(crate) static UNCAUGHT: Pattern = Pattern::new(
-    r"\B(?-i:Error|Exception)( \[\w+\])?: |^(?-i:Error)\b|\(\w+(?-i:Error)\)$|^panic: ",
-);
 
 /// Everything that the rules may consider.
 #[derive(Debug, Clone, Default)]

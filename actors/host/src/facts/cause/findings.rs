@@ -6,15 +6,14 @@
 use super::evidence::Evidence;
 use super::patterns::{self, Row, Test};
 use super::{Cause, Kind, data_paths, lock};
-use crate::address;
 use crate::belonging::Places;
-use crate::facts::Target;
-use crate::facts::log::{Author, Line};
 use crate::facts::port;
-use crate::facts::text::excerpt;
 use crate::known_good::Purpose;
+use crate::log_lines::{Author, Line};
 use crate::proc::{self, mounts, net};
+use crate::text::excerpt;
 use crate::unit::start_blocker;
+use crate::{Target, address};
 use hale_model::Timestamp;
 use hale_model::products::{self, Product};
 use std::net::IpAddr;
@@ -294,7 +293,7 @@ pub(in crate::facts) fn listens_here(peer: &str) -> Option<bool> {
     }
     let (host, number) = address::split(peer)?;
     let ip: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
-    if host != "localhost" && !ip.is_some_and(port::is_own_address) {
+    if host != "localhost" && !ip.is_some_and(address::is_own_address) {
         return None;
     }
     let covers = |socket: &net::TcpSocket| {

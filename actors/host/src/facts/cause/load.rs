@@ -1,11 +1,12 @@
 //! Measures whether a service that times out, or a server behind it, is overloaded.
 
 use super::{Cause, upstream};
-use crate::ReadError;
-use crate::facts::health::{Check, Health};
-use crate::facts::{Facts, Read, Target};
+use crate::facts::health::Health;
+use crate::facts::{Facts, Read};
+use crate::health::configured::Check;
 use crate::health::{FailureKind, Probe};
 use crate::traffic::{self, FACT_TIMEOUT, HANG_TIMEOUT, Traffic};
+use crate::{ReadError, Target};
 use futures_util::future::FutureExt;
 use std::time::Duration;
 

@@ -2,11 +2,11 @@
 
 use super::evidence::Evidence;
 use super::{Cause, Kind};
-use crate::facts::text::Pattern;
-use crate::facts::{Read, Target};
+use crate::facts::Read;
 use crate::files::open;
 use crate::manager::CLOCK_MARGIN;
-use crate::{Optional, ReadError, account, proc};
+use crate::{Optional, ReadError, Target, account, proc};
+use hale_model::pattern::Pattern;
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

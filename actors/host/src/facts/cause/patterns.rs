@@ -1,8 +1,8 @@
 //! Maps the meaning of a log line to a cause, and extracts the port, peer or table that it names.
 
 use super::Kind;
-use crate::facts::text::Pattern;
 use hale_model::log_meaning::Meaning::{self, *};
+use hale_model::pattern::Pattern;
 
 /// How the host can confirm or contradict a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

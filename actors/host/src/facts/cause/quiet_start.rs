@@ -1,12 +1,12 @@
 //! Measures whether a service that fails its checks may still be starting.
 
 use super::evidence::Evidence;
-use crate::facts::{Facts, blocking, log};
+use crate::facts::Facts;
 use crate::health::answers;
-use crate::proc::requests::MIN_EPHEMERAL_PORT;
 use crate::proc::{self, Process, net};
+use crate::sockets::requests::MIN_EPHEMERAL_PORT;
 use crate::startup::quiet;
-use crate::{Properties, ReadError};
+use crate::{Properties, ReadError, blocking, time};
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
@@ -24,7 +24,7 @@ pub(super) async fn read(facts: &Facts, evidence: &Evidence) -> Option<Duration>
     let pids = evidence.service.pids.clone();
     let processes = proc::existing(&pids).ok()?;
     let age = processes.iter().map(Process::elapsed).max()?;
-    let started_at = log::timestamp(SystemTime::now()).minus(age);
+    let started_at = time::timestamp(SystemTime::now()).minus(age);
     let name = facts.target().text("name")?;
     let has_not_worked =
         quiet::awaits_first_pass(name, snapshot, started_at) || answers::awaits_first_answer(name);

@@ -4,8 +4,8 @@
 //! The answer takes longer than a fact may, so a later reading gets it.
 
 use crate::facts::Facts;
-use crate::facts::health::Check;
 use crate::facts::service::Service;
+use crate::health::configured::Check;
 use crate::health::{Attempt, Probe};
 use crate::traffic::HANG_TIMEOUT;
 use futures_util::future::join_all;
@@ -31,7 +31,7 @@ pub(super) fn fails(facts: &Facts, service: &Service) -> bool {
     let checks = Check::all(facts.target());
     let probe = checks
         .iter()
-        .filter_map(|check| check.as_monitored(facts))
+        .filter_map(|check| check.as_monitored(&facts.clients, facts.target()))
         .find(|probe| matches!(probe, Probe::Http(_)));
     let pid = service
         .pids

@@ -6,10 +6,10 @@
 //! | the last error of a process that has ended | its first error, which the others follow from |
 //! | nothing, a response, or the line that is new since it worked | the last line of a traceback |
 
-use super::evidence::{Evidence, UNCAUGHT};
+use super::evidence::Evidence;
 use super::{Cause, Kind};
-use crate::facts::log::Author;
-use crate::facts::text::excerpt;
+use crate::log_lines::Author;
+use crate::text::{UNCAUGHT, excerpt};
 use hale_model::log_meaning::{Meaning, without_time};
 
 /// Returns the line to add.
@@ -46,8 +46,8 @@ fn first_error(evidence: &Evidence) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::log::Line;
     use crate::facts::unit::Unit;
+    use crate::log_lines::Line;
 
     fn evidence(is_active: bool, lines: &[&str]) -> Evidence {
         let line = |text: &&str| Line {

@@ -2,12 +2,12 @@ mod remeasured;
 
 use super::super::health::Health;
 use super::super::health::tests::{facts, serve};
-use super::super::log::{Author, Line};
 use super::super::port::{Holder, Port};
 use super::super::unit::Unit;
 use super::classify::classify;
 use super::*;
 use crate::Properties;
+use crate::log_lines::{Author, Line};
 use hale_model::Timestamp;
 use serde_json::json;
 use std::net::TcpListener;
@@ -19,7 +19,7 @@ const FAILED_START: &str = "ActiveState=failed Result=exit-code ExecMainCode=1 E
     ExecMainStartTimestampMonotonic=5000000 ExecMainExitTimestampMonotonic=5100000";
 
 fn now() -> Timestamp {
-    log::timestamp(SystemTime::now())
+    crate::time::timestamp(SystemTime::now())
 }
 
 fn unit(shown: &str) -> Evidence {

@@ -2,11 +2,11 @@
 //! server's own sockets show.
 
 use super::{Cause, Kind, classify};
-use crate::facts::{Facts, blocking, tool, upstreams};
-use crate::proc::sockets::Connection;
+use crate::facts::{Facts, upstreams};
 use crate::proxy_config::{self, Upstream};
+use crate::sockets::Connection;
 use crate::traffic::{self, FACT_TIMEOUT, Traffic};
-use crate::{ReadError, belonging, proc};
+use crate::{ReadError, belonging, blocking, proc, tool};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,7 +151,7 @@ impl Server {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proc::sockets::parse;
+    use crate::sockets::parse;
 
     /// A web server, 7, with connections to the journal and to a pool of two workers.
     fn host(queued: u64) -> Vec<Connection> {

@@ -4,7 +4,7 @@ use super::share::Party;
 use crate::ReadError;
 use crate::facts::Facts;
 use crate::owners::Owners;
-use crate::proc::sockets::Connection;
+use crate::sockets::Connection;
 use hale_model::products::PROXY_PROGRAMS;
 use hale_model::products::roles::WEB_PROXIES;
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,10 +7,10 @@ use super::{Found, Holder, Survey, is_nearly_full};
 use crate::clients::is_server;
 use crate::clients::postgres::{Address, Server};
 use crate::facts::database::{Pool, Reachability, State};
-use crate::facts::{Facts, Read, Target, service};
+use crate::facts::{Facts, Read, service};
 use crate::owners::Owners;
-use crate::proc::sockets::Connection;
-use crate::{ReadError, address, proc};
+use crate::sockets::Connection;
+use crate::{ReadError, Target, address, proc};
 use hale_model::products::{MYSQL_PORT, POSTGRESQL_PORT, REDIS_PORT};
 use std::collections::BTreeSet;
 

@@ -4,10 +4,10 @@
 use super::share::{Party, Shortage};
 use super::{Found, Holder, Survey, is_nearly_full};
 use crate::account::Names;
-use crate::facts::{Facts, blocking};
+use crate::facts::Facts;
 use crate::owners::{Member, Owner, Owners};
 use crate::proc::{self, capacity, sysctl, system};
-use crate::{Optional, ReadError};
+use crate::{Optional, ReadError, blocking};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

@@ -1,9 +1,9 @@
 //! Adds up what each party holds of a resource, and describes the largest shares.
 
 use super::{Holder, Kind, MIN_OVERLAP_PERCENT};
-use crate::facts::text::excerpt;
 use crate::owners::{Owner, Owners};
 use crate::proc::usage::percent;
+use crate::text::excerpt;
 use hale_model::human;
 use std::collections::BTreeMap;
 

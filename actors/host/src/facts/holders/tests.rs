@@ -4,7 +4,7 @@ use super::share::Shortage;
 use super::*;
 use crate::files::{self, usage};
 use crate::owners::tests::owners;
-use crate::proc::sockets;
+use crate::sockets;
 
 /// The PIDs are negative, so that none is that of the test.
 const PROCESSES: &str = "-2 1 2 app cron /opt/sync

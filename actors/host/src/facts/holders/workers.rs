@@ -7,7 +7,7 @@ use crate::ReadError;
 use crate::facts::Facts;
 use crate::health::FailureKind;
 use crate::owners::Owners;
-use crate::proc::sockets::Connection;
+use crate::sockets::Connection;
 use std::collections::BTreeSet;
 
 /// A health check that takes this long has waited for a worker.

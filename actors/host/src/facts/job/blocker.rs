@@ -1,11 +1,10 @@
 //! Tests whether the server or path that made a job fail is available again.
 
 use super::Failure;
-use crate::ReadError;
 use crate::belonging::Places;
-use crate::facts::text::Pattern;
-use crate::facts::{Target, blocking};
 use crate::path::{self, Access, Last};
+use crate::{ReadError, Target, blocking};
+use hale_model::pattern::Pattern;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

@@ -1,9 +1,8 @@
 //! Finds a service's log files and reads their ends.
 
-use super::{Author, Line, MAX_LINES, timestamp};
-use crate::facts::Target;
-use crate::facts::text::Pattern;
-use crate::path;
+use crate::log_lines::{Line, dated};
+use crate::time::timestamp;
+use crate::{Target, path};
 use hale_model::Timestamp;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -12,15 +11,8 @@ use std::time::Duration;
 const MAX_FILES: usize = 8;
 const MAX_DIRECTORY_ENTRIES: usize = 1000;
 const MAX_TAIL_BYTES: u64 = 64 << 10;
-/// In a file without timestamps, only this many lines count as recent.
-const MAX_UNDATED_LINES: usize = 15;
-const SECONDS_PER_DAY: u64 = 86_400;
-/// Concurrent writers may log this far out of order.
-const MAX_DISORDER_SECONDS: u64 = 60;
 /// The kernel stamps files with a clock that lags by up to one tick.
 const CLOCK_LAG: Duration = Duration::from_millis(10);
-
-static TIME_OF_DAY: Pattern = Pattern::new(r"^.{0,80}?(\d\d):(\d\d):(\d\d)(?:[^:]|$)");
 
 /// Where a service's logs may be.
 pub(super) struct Sources {
@@ -114,66 +106,9 @@ fn tail(path: &Path, since: Timestamp) -> Option<Vec<Line>> {
     Some(lines)
 }
 
-/// Dates the last lines of a file. Formats and time zones vary, so this uses only the differences
-/// between their times of day, counted back from the file's modification time.
-pub(super) fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
-    let (mut lines, mut undated) = (vec![], vec![]);
-    let (mut at, mut later) = (modified, None);
-    let line = |at, text: &str| Line {
-        at,
-        author: Author::Service,
-        text: text.to_owned(),
-    };
-    for text in text.lines().rev().take(MAX_LINES) {
-        undated.push(text);
-        let Some(second) = second_of_day(text) else {
-            continue;
-        };
-        let gap = (later.unwrap_or(second) + SECONDS_PER_DAY - second) % SECONDS_PER_DAY;
-        if gap < SECONDS_PER_DAY - MAX_DISORDER_SECONDS {
-            (at, later) = (at.minus(Duration::from_secs(gap)), Some(second));
-        }
-        // A line without a time continues the message above it.
-        lines.extend(undated.drain(..).map(|text| line(at, text)));
-    }
-    if lines.is_empty() {
-        let last = undated.into_iter().take(MAX_UNDATED_LINES);
-        lines.extend(last.map(|text| line(modified, text)));
-    }
-    lines.reverse();
-    lines
-}
-
-fn second_of_day(text: &str) -> Option<u64> {
-    let parts = TIME_OF_DAY.groups(text).into_iter();
-    let parts = parts.filter_map(|part| part.parse::<u64>().ok());
-    let second = parts.reduce(|sum, part| sum * 60 + part)?;
-    (second < SECONDS_PER_DAY).then_some(second)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn ages(text: &str) -> Vec<u64> {
-        let modified = Timestamp::from_secs(1_000_000);
-        let lines = dated(text, modified).into_iter();
-        lines
-            .map(|line| modified.since(line.at).as_secs())
-            .collect()
-    }
-
-    #[test]
-    fn lines_are_dated_back_from_the_last_write_in_any_format() {
-        let log = "2026-05-03 23:50:00.120 UTC [71] LOG:  checkpoint starting: time\n\
-                   612:M 03 May 2026 23:59:58.004 * Ready to accept connections\n\
-                   [04/May/2026:00:00:03 +0200] ERROR failed\n\
-                   KeyError: 'port'\n\
-                   {\"time\":\"2026-05-04T00:00:05Z\",\"msg\":\"exiting\"}";
-        assert_eq!(ages(log), [605, 7, 2, 2, 0]);
-        assert_eq!(ages("10:00:02 a\n10:00:01 b"), [0, 0], "out of order");
-        assert_eq!(ages(&"no time\n".repeat(99)), [0; MAX_UNDATED_LINES]);
-    }
 
     #[test]
     fn only_the_instances_regular_error_logs_are_read() {

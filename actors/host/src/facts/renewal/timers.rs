@@ -1,7 +1,8 @@
 //! Lists the jobs of the active systemd timers, each with the time of its next run.
 
-use crate::facts::trigger::{monotonic_now, seconds_in};
-use crate::facts::{Tool, unit};
+use crate::facts::trigger::monotonic_now;
+use crate::time::seconds_in;
+use crate::tool::{self, Tool};
 use crate::{Properties, ReadError, systemd};
 use hale_model::Timestamp;
 use std::time::Duration;
@@ -43,7 +44,7 @@ pub(super) async fn jobs(now: Timestamp) -> Result<Vec<Job>, ReadError> {
     names.sort_unstable();
     names.dedup();
     let properties = format!("Id,ActiveState,{}", DEFINITION.join(","));
-    let units = unit::show(&names, &properties).await?;
+    let units = tool::show(&names, &properties).await?;
 
     let describe = |job: &Properties| {
         let own = timers.iter().filter(|it| it.get("Triggers") == job.id());

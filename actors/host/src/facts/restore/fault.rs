@@ -1,19 +1,20 @@
 //! Gathers what the rules of [`crate::known_good::blame`] need to know about a failure.
 
+use crate::facts::Facts;
 use crate::facts::cause::Kind;
-use crate::facts::log::{self, Author, Line};
-use crate::facts::text::Pattern;
+use crate::facts::log;
 use crate::facts::unit::Unit;
-use crate::facts::{Facts, blocking, port, tool};
 use crate::health::FailureKind;
 use crate::known_good::Snapshot;
 use crate::known_good::blame::Fault;
+use crate::log_lines::{Author, Line};
 use crate::manager::{self, Managed};
 use crate::proc::{self, net};
-use crate::{ReadError, address};
+use crate::{ReadError, address, blocking, config_test, time};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Part, State};
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
+use hale_model::pattern::Pattern;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::SystemTime;
@@ -107,7 +108,7 @@ pub(super) async fn observe(
         && latest.trees.values().all(|tree| !tree.is_live)
         && errors.is_empty()
         && health.and_then(|health| health.status) >= Some(500);
-    let now = log::timestamp(SystemTime::now());
+    let now = time::timestamp(SystemTime::now());
     errors.extend(health.and_then(|health| Some((now, health.body.clone()?))));
     // The line that shows the cause is the best one to quote.
     errors.sort_by_key(|(_, text)| cause.evidence.as_deref() != Some(text.trim()));
@@ -119,7 +120,7 @@ pub(super) async fn observe(
         change.part == Part::Configuration && change.state != State::Good && is_due
     };
     let rejection = match changes.iter().any(was_tried) {
-        true => Box::pin(tool::config_test(facts.target()))
+        true => Box::pin(config_test::of_target(facts.target()))
             .await
             .and_then(|(is_valid, output)| (!is_valid).then_some(output)),
         false => None,
@@ -236,7 +237,7 @@ async fn failed_manager(latest: &Snapshot, cause: Kind) -> Result<Option<String>
     else {
         return Ok(None);
     };
-    let shown = crate::facts::unit::show(&[name], "Id,Result,MainPID").await?;
+    let shown = crate::tool::show(&[name], "Id,Result,MainPID").await?;
     Ok(shown
         .iter()
         .any(|unit| unit.get("Result") == "exit-code" && unit.get("MainPID") == "0")
@@ -321,7 +322,10 @@ fn was_interrupted(unit: &Unit) -> bool {
 
 /// Returns whether a peer on this host is not known to listen.
 fn is_closed(peer: &str) -> bool {
-    let local = address::split(peer)
-        .filter(|(host, _)| address::bare(host).parse().is_ok_and(port::is_own_address));
+    let local = address::split(peer).filter(|(host, _)| {
+        address::bare(host)
+            .parse()
+            .is_ok_and(address::is_own_address)
+    });
     local.is_some_and(|(_, port)| !net::listeners_on(port).is_ok_and(|all| !all.is_empty()))
 }

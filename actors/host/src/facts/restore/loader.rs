@@ -1,13 +1,13 @@
 //! Measures who ended a service's good state. Hale cannot read intent from files, but it can see
 //! whether a change was loaded on request.
 
-use crate::facts::log::timestamp;
-use crate::facts::unit::show;
-use crate::facts::{Facts, journal};
+use crate::facts::Facts;
 use crate::journal::{Entry, Query};
 use crate::known_good::Snapshot;
 use crate::known_good::blame::Fault;
 use crate::manager::Managed;
+use crate::time::timestamp;
+use crate::tool::{journal, show};
 use crate::{ReadError, proc};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Kind, Part};

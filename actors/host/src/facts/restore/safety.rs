@@ -78,7 +78,7 @@ impl Default for Safety {
 
 impl Safety {
     fn add(&mut self, question: Question, answer: Answer, reason: &str) {
-        let reason = crate::facts::text::excerpt(reason);
+        let reason = crate::text::excerpt(reason);
         for row in self.0.iter_mut().filter(|row| row.question == question) {
             if answer > row.answer {
                 // The reason that decides must have room.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::facts::Target;
+use crate::Target;
 use crate::facts::service::Service;
 use crate::facts::unit::Unit;
 use std::fs;

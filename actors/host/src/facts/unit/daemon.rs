@@ -1,9 +1,9 @@
 //! Detects that the daemon of an init script has died, which systemd does not report.
 
 use super::Unit;
-use crate::facts::{Facts, Target, blocking};
+use crate::facts::Facts;
 use crate::health::FailureKind::{self, NoPidFile, NoSocket, ProcessGone, ProcessZombie, Refused};
-use crate::{ReadError, proc};
+use crate::{ReadError, Target, blocking, proc};
 
 /// Returns whether an active unit has no process although its service should have one.
 pub(super) async fn is_lost(unit: &Unit, facts: &Facts) -> Result<bool, ReadError> {

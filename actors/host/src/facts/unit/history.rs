@@ -1,8 +1,8 @@
 //! A unit's latest runs, from systemd's messages in the journal.
 
 use crate::ReadError;
-use crate::facts::journal;
 use crate::journal::{Entry, Query};
+use crate::tool::journal;
 use crate::unit::last_run::STARTUP_PERIOD;
 use hale_model::Timestamp;
 use std::time::Duration;

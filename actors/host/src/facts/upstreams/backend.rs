@@ -1,11 +1,11 @@
 //! Decides whether a backend's outage explains the errors of a proxy. It sends no request.
 
-use crate::facts::health::Check;
-use crate::facts::{Target, blocking};
 use crate::health::Probe;
+use crate::health::configured::Check;
 use crate::known_good::Store;
 use crate::proc::net;
 use crate::proxy_config::{self, Upstream};
+use crate::{Target, blocking};
 use std::collections::BTreeSet;
 
 /// Returns whether `proxy` forwards to `backend`, while it and its other local upstreams still listen.

@@ -4,7 +4,7 @@ mod dialog;
 mod dns;
 mod ftp;
 mod http;
-mod identify;
+pub(crate) mod identify;
 mod imap;
 mod mongodb;
 mod pop3;

@@ -2,8 +2,8 @@
 
 use super::ports::Approach;
 use super::protocols::{Address, Protocol, Question};
-use crate::facts::{Target, health};
-use crate::health::Probe;
+use crate::Target;
+use crate::health::{Probe, configured};
 use hale_model::products::{self, Product};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ impl Settings {
             ..Self::default()
         };
 
-        for probe in health::probes(target) {
+        for probe in configured::probes(target) {
             let port = probe.endpoint().map(|(_, port)| port);
             match probe {
                 Probe::Passive(server) if server.learns => settings.sites.extend(port),

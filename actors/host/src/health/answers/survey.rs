@@ -5,11 +5,11 @@ use super::ports::{self, Approach};
 use super::protocols::{Address, Context, Protocol};
 use super::settings::Settings;
 use crate::container::Reference;
-use crate::facts::{Target, port};
+use crate::health::configured;
 use crate::manager::{self, Listeners, Managed, Status};
-use crate::proc::requests::MIN_EPHEMERAL_PORT;
 use crate::proc::{self, Process, net, sock_diag};
-use crate::{ReadError, belonging, path, work};
+use crate::sockets::requests::MIN_EPHEMERAL_PORT;
+use crate::{ReadError, Target, belonging, path, reading};
 use hale_model::products::{self, Product, roles};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -55,9 +55,9 @@ impl Survey {
         let status = Box::pin(manager::locate(target)).await?;
         let is_container = Reference::of(target).is_some();
         let is_by_hand = matches!(managed, Some(Managed::Process(_)));
-        let only_port = port::number(target).await.filter(|_| is_by_hand);
+        let only_port = configured::port(target).await.filter(|_| is_by_hand);
         let read = move || Self::read(status, &settings, is_container, only_port);
-        let mut survey = work::scan("its sockets", read).await?;
+        let mut survey = reading::scan("its sockets", read).await?;
 
         let units = ["unit", "upstream_unit"]
             .into_iter()

@@ -5,9 +5,8 @@ use super::ports::{self, Approach};
 use super::protocols::{self, Address, Context, Exchange, LOCALHOST, Protocol, Question};
 use super::record::{Knowledge, Record, SUSPECT_PERIOD, TURNED_AWAY_MISSES};
 use super::{names, with_service};
-use crate::facts::blocking;
 use crate::health::{Failure, FailureKind};
-use crate::served;
+use crate::{blocking, served};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -190,12 +190,7 @@ impl Snapshot {
         more: Vec<(PathBuf, Control)>,
     ) -> Result<Option<PathBuf>, PathBuf> {
         find(self, more, MAX_ENTRIES, |entry| {
-            let is_new = entry
-                .metadata
-                .created()
-                .ok()
-                .map(crate::facts::log::timestamp)
-                > Some(at);
+            let is_new = entry.metadata.created().ok().map(crate::time::timestamp) > Some(at);
             let is_written =
                 is_new || modified_at(&entry.metadata).min(changed_at(&entry.metadata)) > at;
             (is_written && (entry.metadata.len() > 0 || !is_new)).then_some(entry.path)

@@ -1,7 +1,8 @@
 //! Asks apt which packages it has, and what an installation would do.
 
 use super::{Obstacle, Package, bare};
-use crate::facts::{TIMEOUT, Tool};
+use crate::reading::TIMEOUT;
+use crate::tool::Tool;
 use crate::{ReadError, Runner, path};
 use hale_model::Digest;
 use std::path::{Path, PathBuf};

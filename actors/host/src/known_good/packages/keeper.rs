@@ -2,9 +2,8 @@
 //! version when it gets the next, and apt deletes its downloads.
 
 use super::{Obstacle, Package, apt};
-use crate::facts::blocking;
 use crate::known_good::{Snapshot, Store};
-use crate::systemd;
+use crate::{blocking, systemd};
 use hale_model::ServiceName;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -1,11 +1,10 @@
 //! Adds to a snapshot what takes longer to read: its code trees and the schemas of its databases.
 
 use super::Recorder;
-use crate::ReadError;
-use crate::facts::blocking;
 use crate::known_good::data::Schema;
 use crate::known_good::tree::Tree;
 use crate::known_good::{Snapshot, versions};
+use crate::{ReadError, blocking};
 use hale_model::change::{Change, Part, Skipped, State};
 use hale_model::{Timestamp, redact};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,13 +2,13 @@
 //! pass its checks, but only a restart gives it what it lacks.
 
 use super::Recorder;
-use crate::facts::{Facts, blocking, container};
+use crate::facts::{Facts, container};
 use crate::health::{Failure, FailureKind};
 use crate::known_good::capture::Capture;
 use crate::known_good::running::Running;
 use crate::known_good::{Snapshot, now};
 use crate::served::{self, Lack};
-use crate::{ReadError, path, proc};
+use crate::{ReadError, blocking, path, proc};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;

@@ -64,7 +64,8 @@ impl Replication {
         service: &ServiceName,
         next: &mut Snapshot,
     ) -> Option<Change> {
-        let found = tokio::time::timeout(crate::facts::TIMEOUT, Box::pin(role::read(facts))).await;
+        let found =
+            tokio::time::timeout(crate::reading::TIMEOUT, Box::pin(role::read(facts))).await;
         self.queried_at = Some(Instant::now());
         self.is_database = !matches!(found, Ok(Ok(None)));
         let mut new = found.ok()?.ok()??;

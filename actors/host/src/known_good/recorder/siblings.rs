@@ -2,7 +2,7 @@
 //! or remove a sibling at any time, so this follows dpkg and not the service's starts.
 
 use super::Recorder;
-use crate::facts::blocking;
+use crate::blocking;
 use crate::known_good::snapshot::changed_at;
 use crate::known_good::{Snapshot, packages};
 use hale_model::Timestamp;

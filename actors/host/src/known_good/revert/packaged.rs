@@ -4,8 +4,9 @@ mod debian;
 
 use super::upgrade::Upgrade;
 use super::{Goal, Revert};
+use crate::blocking;
 use crate::container::{self, Engine};
-use crate::facts::{Facts, blocking};
+use crate::facts::Facts;
 use crate::known_good::packages::Obstacle;
 use crate::known_good::tree::MAX_DEPLOY_PERIOD;
 use crate::known_good::{Snapshot, layout, packages, versions};

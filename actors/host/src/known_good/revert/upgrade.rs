@@ -1,12 +1,12 @@
 //! Finds out how a new package or image was installed, and whether for more than its features.
 
 use crate::container::{Container, Image};
-use crate::facts::{Tool, blocking};
 use crate::known_good::Snapshot;
 use crate::known_good::packages::history::Transaction;
 use crate::known_good::packages::{Package, bare};
+use crate::tool::Tool;
 use crate::work::authors::jobs::Act;
-use crate::{Optional, ReadError, Runner, path};
+use crate::{Optional, ReadError, Runner, blocking, path};
 use hale_model::Timestamp;
 use std::path::PathBuf;
 

@@ -1,8 +1,8 @@
 //! Finds a service or a volume that a reboot would not bring back.
 
-use crate::facts::{Facts, blocking, unit};
+use crate::facts::Facts;
 use crate::known_good::layout;
-use crate::{Properties, ReadError, fstab, systemd};
+use crate::{Properties, ReadError, blocking, fstab, systemd, tool};
 use hale_model::risk::{Kind, Risk};
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ pub(super) async fn risks(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
         .target()
         .text("unit")
         .or(known.manager_unit.as_deref())
-        && let Some(own) = unit::show(&[name], PROPERTIES).await?.pop()
+        && let Some(own) = tool::show(&[name], PROPERTIES).await?.pop()
         && own.get("ActiveState") == "active"
         && own.get("Type") != "dbus"
         && !starts_at_boot(&own).await?
@@ -111,7 +111,7 @@ async fn starts_at_boot(own: &Properties) -> Result<bool, ReadError> {
         let Some(next) = next_starters(&units, &mut seen) else {
             return Ok(true);
         };
-        units = unit::show(&Vec::from_iter(next.iter().map(String::as_str)), PROPERTIES).await?;
+        units = tool::show(&Vec::from_iter(next.iter().map(String::as_str)), PROPERTIES).await?;
     }
     Ok(false)
 }
@@ -146,7 +146,7 @@ async fn is_mounted_by_hand(point: &str) -> Result<bool, ReadError> {
     if is_listed.await?? {
         return Ok(false);
     }
-    let shown = unit::show(
+    let shown = tool::show(
         &[point, "local-fs-pre.target", "sysinit.target"],
         PROPERTIES,
     )

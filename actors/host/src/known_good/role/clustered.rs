@@ -1,10 +1,10 @@
 //! The role of MongoDB, Elasticsearch and RabbitMQ. The members of their clusters stay connected to
 //! each other, so their sockets show it without a login.
 
-use crate::ReadError;
-use crate::facts::{Facts, store, tool};
+use crate::facts::{Facts, store};
 use crate::known_good::DataRole;
-use crate::proc::sockets::{self, Connection};
+use crate::sockets::{self, Connection};
+use crate::{ReadError, tool};
 use std::collections::BTreeSet;
 
 /// Every Erlang node stays connected to its host's port mapper.

@@ -3,7 +3,7 @@
 use super::{DataRole, QUERY_TIMEOUT, processes, unknown, unless_rejected};
 use crate::clients::postgres::Instance;
 use crate::facts::Facts;
-use crate::{ReadError, proc, work};
+use crate::{ReadError, proc, reading};
 
 /// The senders that serve backup tools. One that only copies the WAL has the title of a standby's.
 const BACKUP_SENDERS: &str = "SELECT pid FROM pg_stat_replication WHERE state = 'backup' \
@@ -12,7 +12,7 @@ const BACKUP_SENDERS: &str = "SELECT pid FROM pg_stat_replication WHERE state = 
 pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
     let (main, children) = processes(facts, &["postgres", "postmaster"]).await?;
     let read = move || proc::each(&children, |pid| Ok((pid, proc::of(pid).cmdline()?)));
-    let mut titles = work::scan("the server's processes", read).await?;
+    let mut titles = reading::scan("the server's processes", read).await?;
     let role = of_titles(&titles)?;
     if role.replicas.is_empty() {
         return Ok(role);

@@ -2,10 +2,9 @@
 
 use super::{DataRole, QUERY_TIMEOUT, processes, unknown};
 use crate::clients::redis::classify;
-use crate::clients::{Error, Refusal};
+use crate::clients::{Error, Refusal, within};
 use crate::facts::Facts;
-use crate::facts::database::within;
-use crate::{ReadError, address, path, work};
+use crate::{ReadError, address, path, reading};
 use serde_json::{Map, Value};
 use std::io::{self, Read, Seek, SeekFrom};
 
@@ -24,7 +23,7 @@ pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
         .text("log_path")
         .unwrap_or(PACKAGED_LOG)
         .to_owned();
-    let text = work::scan("the server's log", move || tail(&log).map_err(unknown)).await?;
+    let text = reading::scan("the server's log", move || tail(&log).map_err(unknown)).await?;
     of_log(&text, main.pid).ok_or_else(|| unknown(error))
 }
 

@@ -1,12 +1,11 @@
 //! The paths that a service's supervisor and packages name.
 
 use super::{Found, Role};
-use crate::facts::Target;
 use crate::known_good::running::Running;
 use crate::known_good::{Snapshot, layout};
 use crate::manager::{Managed, Supervisor};
 use crate::path::{self, Control, Last};
-use crate::{belonging, proc};
+use crate::{Target, belonging, proc};
 use std::path::Path;
 
 const SUPERVISOR_FILES: [&str; 2] = ["/etc/supervisor/supervisord.conf", "/etc/supervisord.conf"];

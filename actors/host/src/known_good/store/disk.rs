@@ -2,7 +2,7 @@
 //! content, named by its digest. Everything here blocks.
 
 use super::{Entry, MAX_SNAPSHOTS};
-use crate::facts::log::timestamp;
+use crate::time::timestamp;
 use crate::{Optional, ReadError};
 use hale_model::{Digest, Timestamp};
 use serde::de::DeserializeOwned;

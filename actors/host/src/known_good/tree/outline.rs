@@ -2,9 +2,9 @@
 //! writes and loads.
 
 use super::{Tree, classify};
-use crate::facts::log::timestamp;
 use crate::known_good::layout;
 use crate::known_good::snapshot::{changed_at, modified_at};
+use crate::time::timestamp;
 use hale_model::Timestamp;
 use std::collections::VecDeque;
 use std::fs::Metadata;

@@ -4,10 +4,9 @@
 //! worker does nothing, and ever more rarely while its queues are empty.
 
 use super::{SAMPLE_INTERVAL, Worker};
-use crate::ReadError;
-use crate::facts::{Tool, tool};
-use crate::proc::sockets;
 use crate::served::backlog::{Activity, Lengths};
+use crate::tool::{self, Tool};
+use crate::{ReadError, sockets};
 use hale_model::products::roles::RABBITMQ_PORTS;
 use serde::Deserialize;
 use std::collections::BTreeSet;

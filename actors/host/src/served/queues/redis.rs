@@ -7,7 +7,7 @@ use super::Worker;
 use crate::clients::redis::{Connection, Server};
 use crate::proc::{self, net};
 use crate::served::backlog::{Activity, Lengths};
-use crate::{address, work};
+use crate::{address, reading};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -154,7 +154,7 @@ async fn local_addresses(pids: Vec<i32>) -> io::Result<BTreeSet<SocketAddr>> {
             .filter(|socket| inodes.contains(&socket.inode));
         Ok(own.map(|socket| canonical(socket.local_address)).collect())
     };
-    work::scan("its connections", read)
+    reading::scan("its connections", read)
         .await
         .map_err(io::Error::other)
 }

@@ -9,9 +9,9 @@ mod timers;
 
 pub(crate) use commands::Act;
 
-use crate::ReadError;
-use crate::facts::{blocking, journal};
 use crate::journal::{Entry, Query};
+use crate::tool::journal;
+use crate::{ReadError, blocking};
 use commands::Commands;
 use hale_model::Timestamp;
 use std::time::Duration;

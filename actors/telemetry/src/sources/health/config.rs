@@ -3,7 +3,8 @@
 use crate::config::{Probe, Secret, TelemetryConfig};
 use crate::error::Error;
 use hale_host::credentials::Credentials;
-use hale_host::health::{Options, Request, Server};
+use hale_host::health::Server;
+use hale_host::http::{Options, Request};
 use hale_host::manager::Managed;
 use hale_model::products::Protocol;
 use hale_model::{ConfigDuration, ServiceName};

@@ -1,11 +1,11 @@
 //! A connection on which lines of text are exchanged, and that may switch to TLS.
 
 use super::{Exchange, tls, wrong};
-use crate::facts::text::excerpt;
 use crate::health::answers::answer::Answer;
 use crate::health::response::Stream;
 use crate::health::{Failure, FailureKind};
 use crate::linger;
+use crate::text::excerpt;
 use std::io;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 

@@ -1,7 +1,7 @@
 //! DNS over UDP. No question tells another host anything new, or depends on a name that may die.
 
 use super::wrong;
-use crate::facts::dns::query::{self, Question, Status};
+use crate::dns::{self, Question, Status};
 use crate::health::answers::answer::Answer;
 use crate::health::{Failure, FailureKind};
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ pub(super) async fn run(server: SocketAddr, name: &str) -> Result<Answer, Failur
 }
 
 async fn ask(server: SocketAddr, question: Question<'_>) -> Result<Status, Failure> {
-    let result = query::send(server, question).await;
+    let result = dns::send(server, question).await;
     let (status, _) = result.map_err(|error| Failure::new(FailureKind::Other, error))?;
     Ok(status)
 }

@@ -2,11 +2,12 @@
 
 use super::dialog::Dialog;
 use super::{Address, Exchange, LOCALHOST, tls, wrong};
-use crate::facts::text::excerpt;
 use crate::health::answers::answer::Answer;
 use crate::health::http::{BODY_TIMEOUT, drain, unexpected};
 use crate::health::response::{Response, Start};
-use crate::health::{Failure, FailureKind, Options, Request};
+use crate::health::{Failure, FailureKind};
+use crate::http::{Options, Request};
+use crate::text::excerpt;
 use hale_model::sync::lock;
 use std::time::Duration;
 use tokio::time::timeout;

@@ -1,11 +1,10 @@
 //! Plans the return of upgraded Debian packages and their siblings, as far as apt agrees.
 
-use crate::facts::blocking;
 use crate::known_good::packages::{self, Installed, Obstacle, Package, apt};
 use crate::known_good::revert::upgrade::Upgrade;
 use crate::known_good::versions::{self, Upgraded};
 use crate::known_good::{Goal, Revert, Snapshot, Store};
-use crate::work;
+use crate::{blocking, work};
 use hale_model::change::Part;
 use std::collections::BTreeMap;
 use std::path::Path;

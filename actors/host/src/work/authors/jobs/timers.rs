@@ -1,11 +1,9 @@
 //! Reads the runs that systemd's timers have started.
 
 use super::{Act, Run, TOLERANCE, commands_of, messages};
-use crate::facts::Tool;
-use crate::facts::log::timestamp;
-use crate::facts::trigger::seconds_in;
-use crate::facts::unit::show;
 use crate::journal::Entry;
+use crate::time::{seconds_in, timestamp};
+use crate::tool::{Tool, show};
 use crate::{Properties, ReadError, systemd};
 use hale_model::Timestamp;
 use rustix::time::{ClockId, clock_gettime};

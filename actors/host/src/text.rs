@@ -1,6 +1,6 @@
-//! Patterns and excerpts for the text that facts read.
+//! Patterns and excerpts for the text that services write.
 
-pub(super) use hale_model::pattern::Pattern;
+use hale_model::pattern::Pattern;
 
 const MAX_EXCERPT_CHARS: usize = 300;
 
@@ -11,3 +11,8 @@ pub(crate) fn excerpt(text: &str) -> String {
     let chars = redacted.chars().take(MAX_EXCERPT_CHARS);
     chars.map(printable).collect()
 }
+
+/// How runtimes report an uncaught error. A server's lines about its exit follow it.
+pub(crate) static UNCAUGHT: Pattern = Pattern::new(
+    r"\B(?-i:Error|Exception)( \[\w+\])?: |^(?-i:Error)\b|\(\w+(?-i:Error)\)$|^panic: ",
+);

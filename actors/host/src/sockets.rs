@@ -1,5 +1,7 @@
-//! Lists connections with ss(8). The tables of [`super::net`] have neither their traffic nor the
+//! Lists connections with ss(8). The tables of [`crate::proc::net`] have neither their traffic nor the
 //! peers of UNIX sockets.
+
+pub mod requests;
 
 use crate::{Output, ReadError, Runner};
 use hale_model::products::PROXY_PROGRAMS;

@@ -1,15 +1,11 @@
-//! The only programs that facts run. Each has a fixed subcommand that changes nothing.
+//! The programs that read the host. Facts run no others. Each has a fixed subcommand that changes nothing.
 
-use crate::ReadError;
-use crate::config_test::{ConfigTest, Service};
 use crate::proc::system::stretched;
-use crate::{Journal, Output, Runner};
-use std::time::Duration;
+use crate::reading::TIMEOUT;
+use crate::{Journal, Output, Properties, ReadError, Runner};
 
 /// The limit for each output stream of a tool.
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
-/// Leaves time for the probe that waits for the test.
-const CONFIG_TEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A read-only command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,8 +34,6 @@ pub enum Tool {
     GetentPasswd,
     /// `chronyc sources`
     ChronySources,
-    /// `chronyd -p`, which prints the configuration
-    ChronyConfig,
     /// `unbound-control dump_infra`
     UnboundInfra,
 }
@@ -47,12 +41,17 @@ pub enum Tool {
 impl Tool {
     fn prefix(self) -> &'static [&'static str] {
         match self {
-            Self::RabbitmqReport => &["rabbitmqctl", "-q", "eval", include_str!("rabbitmq.erl")],
+            Self::RabbitmqReport => &[
+                "rabbitmqctl",
+                "-q",
+                "eval",
+                include_str!("tool/rabbitmq.erl"),
+            ],
             Self::RabbitmqQueues => &[
                 "rabbitmqctl",
                 "-q",
                 "eval",
-                include_str!("rabbitmq_queues.erl"),
+                include_str!("tool/rabbitmq_queues.erl"),
             ],
             Self::SystemctlShow => &["systemctl", "show"],
             Self::SystemctlShowInUtc => &["env", "TZ=UTC", "systemctl", "show"],
@@ -64,7 +63,6 @@ impl Tool {
             Self::RpmOwner => &["rpm", "--query", "--file"],
             Self::GetentPasswd => &["getent", "passwd"],
             Self::ChronySources => &["chronyc", "-n", "-c", "sources", "-a"],
-            Self::ChronyConfig => &["chronyd", "-p"],
             Self::UnboundInfra => &["unbound-control", "dump_infra"],
         }
     }
@@ -75,17 +73,7 @@ impl Tool {
     /// If it cannot be started or times out. Any exit status is a result.
     pub async fn run(self, arguments: &[&str]) -> Result<Output, ReadError> {
         let words = self.prefix().iter().chain(arguments);
-        let mut argv: Vec<String> = words.map(|word| (*word).to_owned()).collect();
-        if self == Self::ChronyConfig {
-            let test = ConfigTest {
-                argv,
-                ..ConfigTest::default()
-            };
-            let prepared = Box::pin(test.prepare()).await;
-            argv = prepared
-                .map_err(|e| ReadError::Unreadable(e.to_string()))?
-                .argv;
-        }
+        let argv: Vec<String> = words.map(|word| (*word).to_owned()).collect();
         // Erlang finds its cookie through `HOME`.
         let runner = match self {
             Self::RabbitmqReport | Self::RabbitmqQueues => {
@@ -97,34 +85,35 @@ impl Tool {
     }
 }
 
-/// Returns whether the service's configuration test passes, with its output, if it can run.
-pub(crate) async fn config_test(target: &super::Target) -> Option<(bool, String)> {
-    let given = target.settings.get("config_test").cloned();
-    let given = given.and_then(|argv| serde_json::from_value::<Vec<String>>(argv).ok());
-    let runner = runner().timeout(stretched(CONFIG_TEST_TIMEOUT));
-    let service = Service::read(target.text("unit"), &target.settings, runner.clone())
-        .await
-        .ok()?;
-    let verdict = service
-        .run(given.filter(|argv| !argv.is_empty()), runner)
-        .await
-        .ok()?;
-    Some((verdict.is_valid?, verdict.output))
-}
-
 /// Returns the client for reading the journal.
 pub fn journal() -> Journal {
     Journal::new(runner())
 }
 
 /// Returns the host's TCP and UNIX sockets.
-pub(super) async fn sockets() -> Result<Vec<crate::proc::sockets::Connection>, ReadError> {
-    crate::proc::sockets::all(runner()).await
+pub(super) async fn sockets() -> Result<Vec<crate::sockets::Connection>, ReadError> {
+    crate::sockets::all(runner()).await
 }
 
-/// Returns the runner for the read-only queries of [`crate::unit`].
+/// Returns the runner for read-only queries.
 pub(crate) fn runner() -> Runner {
     Runner::isolated()
-        .timeout(stretched(super::TIMEOUT))
+        .timeout(stretched(TIMEOUT))
         .max_output_bytes(MAX_OUTPUT_BYTES)
+}
+
+/// Returns the comma-separated properties of each unit.
+pub(crate) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
+    if let Some(pattern) = units.iter().find(|unit| unit.contains(['*', '?', '['])) {
+        let message = format!("`{pattern}` is a pattern; name a single unit");
+        return Err(ReadError::Malformed(message));
+    }
+    // Without a unit, `systemctl show` would describe the manager.
+    if units.is_empty() {
+        return Ok(vec![]);
+    }
+    let properties = format!("--property={properties}");
+    let arguments = [&[properties.as_str(), "--"], units].concat();
+    let output = Tool::SystemctlShow.run(&arguments).await?.checked();
+    Ok(Properties::parse_all(&output?.stdout))
 }

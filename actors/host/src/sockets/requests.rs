@@ -2,7 +2,7 @@
 //! has not responded to. A service that is blocked on such a request would repeat it after a
 //! restart, and lose its state for nothing.
 
-use super::sockets::Connection;
+use super::Connection;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a response must be outstanding, in milliseconds.
@@ -139,8 +139,8 @@ pub fn is_dialogue(c: &Connection) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sockets::parse;
     use super::*;
+    use crate::sockets::parse;
 
     fn line(local: &str, peer: &str, user: &str, info: &str) -> Connection {
         let line = format!(

@@ -101,6 +101,14 @@ pub(super) fn decode(response: &[u8]) -> Option<(Status, Vec<IpAddr>)> {
     }
 }
 
+/// Checks that a response has addresses exactly if the name was resolved.
+#[cfg(any(test, fuzzing))]
+pub(crate) fn fuzzed(response: &[u8]) {
+    if let Some((status, addresses)) = decode(response) {
+        assert_eq!(status == Status::Resolved, !addresses.is_empty());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

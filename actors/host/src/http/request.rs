@@ -94,12 +94,12 @@ impl Request {
         &self.url
     }
 
-    pub(super) fn is_https(&self) -> bool {
+    pub(crate) fn is_https(&self) -> bool {
         self.url.scheme() == "https"
     }
 
     /// Returns the URL without its query, which can hold a token.
-    pub(super) fn target(&self) -> String {
+    pub(crate) fn target(&self) -> String {
         match self.is_https() {
             true => self
                 .written
@@ -119,7 +119,7 @@ impl Request {
 
     /// Returns the name under which a pass is recorded. Other settings make it another check.
     pub(crate) fn id(&self) -> String {
-        let address = crate::facts::text::excerpt(&self.written);
+        let address = crate::text::excerpt(&self.written);
         if self.options == Options::default() {
             return address;
         }
@@ -140,7 +140,7 @@ impl Request {
     }
 
     /// Returns whether it sends something with which another client could log in.
-    pub(super) fn has_login(&self) -> bool {
+    pub(crate) fn has_login(&self) -> bool {
         self.options.credentials.has_login()
             || !self.options.header_files.is_empty()
             || self.header("authorization").is_some()
@@ -283,7 +283,7 @@ impl Request {
     }
 
     /// Returns the bytes to send.
-    pub(super) fn head(&self, configured: &[(String, String)]) -> String {
+    pub(crate) fn head(&self, configured: &[(String, String)]) -> String {
         let method = if self.options.is_head { "HEAD" } else { "GET" };
         let path = &self.url[Position::BeforePath..Position::AfterQuery];
         let mut headers = vec![

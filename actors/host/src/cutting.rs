@@ -1,8 +1,8 @@
 //! Measures whom the cut of a log would harm: a process that has yet to read it, or Docker.
 
-use super::open::{self, Handle};
-use super::{FileId, log_name, read_end};
-use crate::{Optional, ReadError, container, proc, work};
+use crate::files::open::{self, Handle};
+use crate::files::{FileId, log_name, read_end};
+use crate::{Optional, ReadError, container, proc, reading};
 use hale_model::human::size;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -56,7 +56,7 @@ pub async fn hazards(cuts: &[Cut], patience: Duration) -> Result<Vec<Hazard>, Re
     if cuts.is_empty() {
         return Ok(vec![]);
     }
-    let mut handles = work::scan("the open files", open::all).await?;
+    let mut handles = reading::scan("the open files", open::all).await?;
     handles.retain(|it| {
         cuts.iter()
             .any(|cut| cut.id == it.id || is_earlier_part(it, cut))
@@ -76,7 +76,7 @@ pub async fn hazards(cuts: &[Cut], patience: Duration) -> Result<Vec<Hazard>, Re
     let deadline = Instant::now() + patience;
     loop {
         let (pids, cuts) = (pids.clone(), cuts.to_vec());
-        let mut found = work::scan("the open files", move || of_readers(pids, &cuts)).await?;
+        let mut found = reading::scan("the open files", move || of_readers(pids, &cuts)).await?;
         if found.is_empty() || Instant::now() >= deadline {
             found.append(&mut of_docker);
             return Ok(found);
