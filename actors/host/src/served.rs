@@ -34,7 +34,7 @@ pub use flow::{Flow, Learned};
 pub use queues::RedisServer;
 pub use requests::Rates;
 pub use signs::telling_line;
-pub(crate) use signs::{Evidence, lost_port, note_deviation};
+pub(crate) use signs::{Evidence, note_deviation};
 pub use watch::Watch;
 
 use crate::health::{Failure, FailureKind, answers};

@@ -268,7 +268,6 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         checked_at,
         is_remote,
         answers_itself: target.text("name").is_some_and(served::answers_itself),
-        lost_port: target.text("name").and_then(served::lost_port),
         port: port.cloned(),
         owns_port: target.number("port").is_some()
             && port.is_some_and(|p| p.covers(target.text("host"))),

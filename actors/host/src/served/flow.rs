@@ -6,7 +6,7 @@ use super::exchanges::Exchange;
 use super::peers::Peers;
 use super::queues::{Queues, RedisServer};
 use super::signs::{self, Evidence, Sign};
-use super::usual::{Assessment, Circumstances, Usual};
+use super::usual::{Circumstances, Usual};
 use crate::Target;
 use crate::health::Failure;
 use crate::proc::Process;
@@ -29,7 +29,6 @@ pub struct Learned {
     usual: Usual,
     /// A server that starts slowly has clients before an inspection finds its ports.
     listeners: Vec<SocketAddr>,
-    standing_peers: BTreeSet<u16>,
     longest_pause: Duration,
 }
 
@@ -52,8 +51,6 @@ pub struct Flow {
     usual: Usual,
     peers: Peers,
     queues: Queues,
-    /// Whether its clients were treated differently at the last poll.
-    has_shortfall: bool,
     /// Whether other evidence showed a failure at the last poll.
     was_explained: bool,
     pub(super) is_in_doubt: bool,
@@ -65,7 +62,6 @@ impl Flow {
         Learned {
             usual: self.usual.clone(),
             listeners: self.listeners.clone(),
-            standing_peers: self.peers.standing.clone(),
             longest_pause: self.queues.backlog.longest_pause,
         }
     }
@@ -75,16 +71,11 @@ impl Flow {
         self.usual = learned.usual;
         self.usual.excuse();
         self.listeners = learned.listeners;
-        self.peers.standing = learned.standing_peers;
         self.queues.backlog.longest_pause = learned.longest_pause;
     }
 
     /// Advances the readings that run in the background.
     pub(super) async fn prepare(&mut self, target: &Target) {
-        match self.has_shortfall {
-            true => self.peers.search(target).await,
-            false => self.peers.dismiss(),
-        }
         if let Some(brokers) = &self.brokers {
             self.queues
                 .advance(target, &self.pids, &self.peers, brokers)
@@ -108,7 +99,7 @@ impl Flow {
             self.blindness = Some(NO_DIAGNOSTICS.into());
         }
         if self.pids.first() != Some(&main.pid) {
-            self.peers.restart(main.elapsed());
+            self.peers = Peers::default();
             self.queues.restart();
             if !self.pids.is_empty() {
                 self.usual.restart();
@@ -135,11 +126,6 @@ impl Flow {
         }
         self.network = network;
         self.sockets = network.is_own().then_some(sockets);
-    }
-
-    /// Returns whether it should be inspected soon, because a lost server may explain a shortfall.
-    pub(super) fn needs_inspection(&self) -> bool {
-        self.has_shortfall && !self.peers.standing.is_empty()
     }
 
     pub(super) fn needs_sockets(&self) -> bool {
@@ -198,18 +184,17 @@ impl Flow {
             has_failed_requests: super::recent(service).is_some_and(|percent| percent < 100),
             is_failing: is_explained || services().any(|name| signs::failure(name).is_some()),
         };
-        let mut assessment = self
+        let assessment = self
             .usual
             .poll(&std::mem::take(&mut self.closed), circumstances);
         self.lines_read = 0;
-        self.has_shortfall = assessment.connections.is_some();
-        let lost_port = self.add_lost_peer(&mut assessment);
+        let has_shortfall = assessment.connections.is_some();
 
         // An access log knows better, because an error page can be as large as any other.
-        if assessment.has_served && !circumstances.has_requests && !self.has_shortfall {
+        if assessment.has_served && !circumstances.has_requests && !has_shortfall {
             super::set_served(service);
         }
-        signs::set_telling_line(service, assessment.telling_line, lost_port);
+        signs::set_telling_line(service, assessment.telling_line);
         self.is_in_doubt = assessment.is_in_doubt && !is_explained;
         let connections = assessment.connections.filter(|_| !is_explained);
         let lines = assessment.lines.filter(|_| !is_explained);
@@ -223,18 +208,6 @@ impl Flow {
         let backlog = backlog.map(|text| Sign::deviation(Evidence::Backlog, text));
         let own = [connections, lines, backlog].into_iter().flatten();
         signs::replace(service, service, own.collect());
-    }
-
-    /// Explains a shortfall with a lost server, unless the lines already do. Returns that server's port.
-    fn add_lost_peer(&self, assessment: &mut Assessment) -> Option<u16> {
-        let has_deviation = assessment.lines.as_ref().is_some_and(Sign::is_deviation);
-        let complaint = self.peers.complaint();
-        let (port, line) = complaint.filter(|_| self.has_shortfall && !has_deviation)?;
-
-        let text = format!("it has not connected to its server on port {port} since an error");
-        assessment.lines = Some(Sign::deviation(Evidence::Lines, text));
-        assessment.telling_line = Some(line.clone());
-        Some(*port)
     }
 
     /// Returns the stall of a worker.

@@ -80,8 +80,6 @@ struct Signs {
     /// Each sign, with when it was last noted and the service whose watch measures it, if one does.
     all: Vec<(Instant, Option<String>, Sign)>,
     telling_line: Option<(Instant, String)>,
-    /// The port of the server that the line is about, if the service has not connected to it since.
-    lost_port: Option<u16>,
 }
 
 impl Signs {
@@ -118,16 +116,10 @@ pub(super) fn clear(service: &str) {
     lock(&SIGNS).remove(service);
 }
 
-pub(super) fn set_telling_line(service: &str, line: Option<String>, lost_port: Option<u16>) {
+pub(super) fn set_telling_line(service: &str, line: Option<String>) {
     let mut services = lock(&SIGNS);
     let signs = services.entry(service.into()).or_default();
     signs.telling_line = line.map(|line| (Instant::now(), line));
-    signs.lost_port = lost_port;
-}
-
-/// Returns the port of a server that the service used to stay connected to, and has given up on.
-pub(crate) fn lost_port(service: &str) -> Option<u16> {
-    lock(&SIGNS).get(service)?.lost_port
 }
 
 /// Returns the new log line that has replaced the service's usual ones. It is not redacted.

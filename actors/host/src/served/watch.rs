@@ -78,13 +78,6 @@ impl Watch {
         answers::tend(&self.target, main, self.upstream.as_deref());
         self.time();
         Box::pin(self.flow.prepare(&self.target)).await;
-        if let Some((_, due)) = self
-            .inspection
-            .as_mut()
-            .filter(|_| self.flow.needs_inspection())
-        {
-            *due = (*due).min(Instant::now() + TTL);
-        }
         let has_ended = self.processes.first().is_some_and(|main| {
             !proc::of(main.pid)
                 .stat()

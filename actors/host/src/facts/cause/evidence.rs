@@ -92,8 +92,6 @@ pub(super) struct Evidence {
     pub(super) start_allowance: Option<Duration>,
     /// Whether it is a proxy with errors that the access log of its upstream does not have.
     pub(super) answers_itself: bool,
-    /// The port of a server to which it has not connected again since an error.
-    pub(super) lost_port: Option<u16>,
 }
 
 impl Evidence {

@@ -275,11 +275,9 @@ enum Verdict {
 impl Servers {
     fn of_address(&self, peer: &str, is_up: bool, evidence: &Evidence) -> Verdict {
         let mut owners = self.neighbors.iter().filter(|n| n.may_serve(peer));
-        let is_given_up =
-            address::split(peer).is_some_and(|(_, port)| Some(port) == evidence.lost_port);
         if !is_up || owners.clone().any(|owner| !owner.is_ready) {
             Verdict::Down(peer.to_owned())
-        } else if is_given_up || owners.any(|owner| owner.has_recovered(evidence)) {
+        } else if owners.any(|owner| owner.has_recovered(evidence)) {
             Verdict::Recovered
         } else {
             Verdict::Up
