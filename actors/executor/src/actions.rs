@@ -56,6 +56,7 @@ use crate::run::{ActionResult, Perform};
 use attempt::Attempt;
 use command::transient;
 use hale_host::Clients;
+use hale_host::facts::Resources;
 use hale_model::ledger::Lease;
 use hale_model::port::Port;
 use hale_model::{ExecutionId, HostName, Reading, ServiceName, StepStatus, Timestamp};
@@ -100,7 +101,7 @@ impl Lookups {
 /// State shared by all actions of a node.
 pub struct Tools {
     pub(crate) lookups: Lookups,
-    pub(crate) clients: Arc<Clients>,
+    pub(crate) resources: Arc<Resources>,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
     data_dir: Option<PathBuf>,
@@ -189,7 +190,10 @@ impl Tools {
             database_urls: (config.databases.iter())
                 .map(|(name, database)| (name.clone(), database.url.clone()))
                 .collect(),
-            clients: Arc::new(Clients::new(config.clients(), lookups.client_secrets())),
+            resources: Arc::new(Resources {
+                clients: Clients::new(config.clients(), lookups.client_secrets()),
+                known_good: config.known_good.clone(),
+            }),
             stalled: Arc::default(),
             commands: transient::Runner::new(config.step_helper.clone()),
             lookups,
@@ -201,7 +205,8 @@ impl Tools {
     pub(crate) fn reconfigured(&self, config: &ExecutorConfig) -> Self {
         let mut tools = Self::new(config, self.lookups.clone());
         tools.stalled = Arc::clone(&self.stalled);
-        tools.clients.postgres.inherit(&self.clients.postgres);
+        let databases = &tools.resources.clients.postgres;
+        databases.inherit(&self.resources.clients.postgres);
         tools
     }
 
@@ -215,7 +220,7 @@ impl Tools {
 
         let mut result = result.unwrap_or_else(|why| ActionResult::failed(Value::Null, why));
         if let Some(service) = &context.service {
-            let mask = self.clients.known_good.mask(service).await;
+            let mask = self.resources.known_good.mask(service).await;
             result.message = mask.apply_to_statement(&result.message);
         }
         let secrets = lock(&context.secrets);
@@ -229,7 +234,7 @@ impl Tools {
     /// Reads the facts that the action needs afresh, runs it, and adds them to its result.
     async fn act_on_facts(&self, context: &Context, mut perform: Perform, mut stop: Stop) -> Tried {
         if let Some(names) = &perform.facts {
-            let mut facts = crate::facts::about(&perform.env, &self.clients);
+            let mut facts = crate::facts::about(&perform.env, &self.resources);
             if perform.phase == crate::journal::Phase::Verification {
                 facts = facts.watching();
             }

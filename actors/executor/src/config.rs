@@ -79,7 +79,6 @@ impl ExecutorConfig {
             passwords: self.passwords.clone(),
             protected: self.protected.clone(),
             services: self.services.clone(),
-            known_good: self.known_good.clone(),
             terminals: Terminals::new(self.has_terminals),
         }
     }

@@ -2,8 +2,8 @@
 
 use crate::actions::ActionError::{self, Failed};
 use crate::actions::lock;
-use hale_host::facts::Facts;
-use hale_host::{Clients, Target};
+use hale_host::Target;
+use hale_host::facts::{Facts, Resources};
 use hale_model::redact;
 use hale_playbooks::Env;
 use hale_playbooks::facts::{FACTS, FactPaths, target_settings};
@@ -25,8 +25,8 @@ pub(crate) fn target(env: &Env) -> Target {
 }
 
 /// Returns new facts about the environment's target.
-pub(crate) fn about(env: &Env, clients: &Arc<Clients>) -> Facts {
-    Facts::new(target(env), Arc::clone(clients))
+pub(crate) fn about(env: &Env, resources: &Arc<Resources>) -> Facts {
+    Facts::new(target(env), Arc::clone(resources))
 }
 
 /// Replaces the variable `facts` with the named facts.
@@ -48,14 +48,14 @@ pub(crate) async fn bind(
 
 /// The facts of one diagnosis. Playbooks with the same target share them.
 pub(crate) struct Cache {
-    clients: Arc<Clients>,
+    resources: Arc<Resources>,
     targets: Mutex<Vec<Arc<Facts>>>,
 }
 
 impl Cache {
-    pub(crate) fn new(clients: Arc<Clients>) -> Self {
+    pub(crate) fn new(resources: Arc<Resources>) -> Self {
         Self {
-            clients,
+            resources,
             targets: Mutex::default(),
         }
     }
@@ -69,7 +69,7 @@ impl Cache {
         if let Some(known) = targets.iter().find(|facts| *facts.target() == wanted) {
             return Arc::clone(known);
         }
-        let facts = Arc::new(Facts::new(wanted, Arc::clone(&self.clients)));
+        let facts = Arc::new(Facts::new(wanted, Arc::clone(&self.resources)));
         targets.push(Arc::clone(&facts));
         facts
     }

@@ -1,9 +1,9 @@
 //! Measures the CPU time that an unchanged tree of 50,000 files costs, beside `find` reading the
 //! same metadata.
 
-use hale_host::facts::Facts;
+use hale_host::Target;
+use hale_host::facts::{Facts, Resources};
 use hale_host::known_good::{Recorder, Store, Verdict};
-use hale_host::{Clients, Target};
 use hale_model::{ServiceName, Timestamp};
 use rustix::time::{ClockId, clock_gettime};
 use std::error::Error;
@@ -37,11 +37,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
         &name,
         &[("release_link".into(), code.path().to_str().into())].into(),
     );
-    let (store, mut clients) = (Store::open(data.path().join("store")), Clients::default());
-    clients.known_good = store.clone();
-    let clients = Arc::new(clients);
+    let store = Store::open(data.path().join("store"));
+    let resources = Arc::new(Resources {
+        known_good: store.clone(),
+        ..Resources::default()
+    });
     let mut recorder = Recorder::new(name.clone(), Duration::ZERO, move || {
-        Facts::new(target.clone(), Arc::clone(&clients))
+        Facts::new(target.clone(), Arc::clone(&resources))
     });
     let cpu = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
     let started_ms = std::time::UNIX_EPOCH.elapsed()?.as_millis() as i64;

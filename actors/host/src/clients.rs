@@ -37,8 +37,6 @@ pub struct Settings {
     pub protected: Vec<std::path::PathBuf>,
     /// The settings of each service.
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
-    /// The snapshots of the services.
-    pub known_good: crate::known_good::Store,
     /// The terminals of the host.
     pub terminals: Terminals,
 }
@@ -58,8 +56,6 @@ pub struct Monitored {
 pub struct Clients {
     /// The PostgreSQL databases.
     pub postgres: postgres::Databases,
-    /// The snapshots of the services.
-    pub known_good: crate::known_good::Store,
     /// The terminals of the host.
     pub terminals: Terminals,
     pub(crate) settings: Settings,
@@ -79,7 +75,6 @@ impl Clients {
     pub fn new(settings: Settings, secrets: Secrets) -> Self {
         Self {
             postgres: postgres::Databases::new(settings.databases.clone(), secrets.clone()),
-            known_good: settings.known_good.clone(),
             terminals: settings.terminals,
             settings,
             secrets,

@@ -9,6 +9,7 @@
 
 #[cfg(test)]
 mod reference;
+mod resources;
 mod signs;
 
 pub mod activity;
@@ -59,11 +60,12 @@ pub mod unit;
 pub mod upstreams;
 pub mod worker;
 
+pub use resources::Resources;
 pub use signs::Signs;
 
 use crate::proc::system::stretched;
 use crate::reading::TIMEOUT;
-use crate::{Clients, ReadError, Target};
+use crate::{ReadError, Target};
 use futures_util::future::{BoxFuture, join_all};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -162,7 +164,7 @@ facts! {
 /// The facts about one target at one time.
 pub struct Facts {
     target: Target,
-    pub(crate) clients: Arc<Clients>,
+    pub(crate) resources: Arc<Resources>,
     cache: Cache,
     /// The differences from the snapshot, which several facts need.
     pub(crate) differences: OnceCell<Result<Vec<hale_model::Change>, ReadError>>,
@@ -185,10 +187,10 @@ pub struct Snapshot {
 
 impl Facts {
     /// Creates the facts about a target. Nothing is read yet.
-    pub fn new(target: Target, clients: Arc<Clients>) -> Self {
+    pub fn new(target: Target, resources: Arc<Resources>) -> Self {
         Self {
             target,
-            clients,
+            resources,
             cache: Cache::default(),
             differences: OnceCell::new(),
             properties: OnceCell::new(),
@@ -212,17 +214,17 @@ impl Facts {
 
     /// Returns the facts about another target on this host, such as a dependency.
     pub fn about(&self, target: Target) -> Self {
-        Self::new(target, Arc::clone(&self.clients))
+        Self::new(target, Arc::clone(&self.resources))
     }
 
     /// Returns the facts about one of the node's services, without an incident.
     pub fn of_service(&self, name: &hale_model::ServiceName) -> Option<Self> {
-        let settings = self.clients.settings.services.get(name)?;
+        let settings = self.resources.clients.settings.services.get(name)?;
         Some(self.about(Target::of_service(name, settings)))
     }
 
     fn protected(&self) -> Vec<std::path::PathBuf> {
-        self.clients.settings.protected.clone()
+        self.resources.clients.settings.protected.clone()
     }
 
     /// Reads the named facts concurrently, in at most [`TIMEOUT`].

@@ -37,7 +37,7 @@ mod watch;
 pub(crate) use layout::{is_code, is_key, is_packaged, is_settings, is_shared, purpose};
 pub use mask::Mask;
 pub use packages::{Obstacle, Package, PackageKeeper, apt};
-pub use profile::{Peers, Profile, Profiler};
+pub use profile::{Peers, Profile, Profiler, Subject};
 pub use recorder::{Recorder, Verdict};
 pub use revert::{Goal, Revert};
 pub(crate) use running::PROPERTIES as UNIT_PROPERTIES;
@@ -50,10 +50,12 @@ pub use store::{Announced, Bar, Rejections, Store};
 pub(crate) use volumes::lost_volume;
 
 use crate::facts::Facts;
+use crate::known_good::running::read_running;
+use crate::known_good::versions::container_of;
 use crate::{ReadError, blocking};
 use hale_model::change::{Change, Part, State};
+use hale_model::peers::PeerDifference;
 use hale_model::{ServiceName, Timestamp};
-use running::Running;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -63,7 +65,12 @@ const RECENT_PERIOD: Duration = Duration::from_secs(3600);
 impl Facts {
     /// Returns whether a database on this host runs with settings that are not known to be good.
     pub async fn has_reconfigured_database(&self) -> bool {
-        for other in Vec::from_iter(self.clients.targets().map(|target| self.about(target))) {
+        for other in Vec::from_iter(
+            self.resources
+                .clients
+                .targets()
+                .map(|target| self.about(target)),
+        ) {
             let is_database = crate::facts::service::identify(other.target()).is_backend;
             let is_on_trial = |change: &Change| {
                 change.state == State::Unverified && change.part == Part::Configuration
@@ -85,18 +92,20 @@ impl Facts {
     /// If the service's stored snapshots are all damaged.
     pub fn known_good(&self) -> Result<Option<Arc<Snapshot>>, ReadError> {
         match (own_snapshot(self)?, self.target().text("unit")) {
-            (None, Some(unit)) => self.clients.known_good.of_unit(unit),
+            (None, Some(unit)) => self.resources.known_good.of_unit(unit),
             (own, _) => Ok(own.map(|(_, snapshot)| snapshot)),
         }
     }
 }
 
 /// Returns the target's service and its latest snapshot, unless the target names another unit.
-fn own_snapshot(facts: &Facts) -> Result<Option<(ServiceName, Arc<Snapshot>)>, ReadError> {
+pub(crate) fn own_snapshot(
+    facts: &Facts,
+) -> Result<Option<(ServiceName, Arc<Snapshot>)>, ReadError> {
     let Some(service) = service_of(facts) else {
         return Ok(None);
     };
-    let latest = facts.clients.known_good.latest(&service)?;
+    let latest = facts.resources.known_good.latest(&service)?;
     let fits = |snapshot: &Arc<Snapshot>| {
         let units = snapshot.unit.as_deref().zip(facts.target().text("unit"));
         units.is_none_or(|(recorded, wanted)| layout::is_same_unit(recorded, wanted))
@@ -122,9 +131,9 @@ async fn read_differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
     let Some((service, snapshot)) = own_snapshot(facts)? else {
         return Ok(vec![]);
     };
-    let store = &facts.clients.known_good;
+    let store = &facts.resources.known_good;
     let unit = crate::facts::unit::properties(facts).await?.cloned();
-    let running = Arc::new(Box::pin(Running::read(facts, unit)).await?);
+    let running = Arc::new(Box::pin(read_running(facts, unit)).await?);
     let owned = (store.clone(), service.clone(), Arc::clone(&snapshot));
     let seen = Arc::clone(&running);
     let read = move || -> Result<_, ReadError> {
@@ -134,7 +143,8 @@ async fn read_differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
     };
     let mut changes = blocking(read).await??;
 
-    let versions = versions::changes(facts, &service, &snapshot, &running, &changes);
+    let container = container_of(facts, &running);
+    let versions = versions::changes(&service, &snapshot, container, &changes);
     let versions = Box::pin(versions).await;
     changes.extend(versions);
     changes.extend(compare::listeners(&service, &snapshot, &running));
@@ -150,13 +160,35 @@ async fn read_differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
 }
 
 /// Returns the mask for text that may quote the service's files, such as an error message.
-pub async fn mask(facts: &Facts) -> Arc<Mask> {
+pub async fn mask_of(facts: &Facts) -> Arc<Mask> {
     match service_of(facts) {
-        Some(service) => facts.clients.known_good.mask(&service).await,
+        Some(service) => facts.resources.known_good.mask(&service).await,
         None => Arc::default(),
     }
 }
 
 fn now() -> Timestamp {
     crate::time::timestamp(SystemTime::now())
+}
+
+/// Reads the service as it is now, and returns how it differs from healthy hosts.
+///
+/// # Errors
+/// If the state of the service cannot be read.
+pub async fn differences_from_peers(
+    facts: &Facts,
+    profiler: Profiler,
+    peers: Peers,
+) -> Result<Vec<PeerDifference>, ReadError> {
+    let latest = own_snapshot(facts).ok().flatten();
+    let running = Box::pin(read_running(facts, None)).await?;
+    let container = Box::pin(container_of(facts, &running)).await;
+    let subject = Subject {
+        target: facts.target().clone(),
+        running,
+        image: container.map(|container| container.image),
+        latest,
+    };
+    let store = facts.resources.known_good.clone();
+    Box::pin(profiler.compare(store, subject, peers)).await
 }

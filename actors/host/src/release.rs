@@ -120,7 +120,7 @@ pub async fn commit(facts: &Facts) -> Option<String> {
 
 /// Makes a text that may quote the service's files or responses fit for a record.
 pub async fn masked(facts: &Facts, text: &str) -> String {
-    let text = known_good::mask(facts).await.apply_to_statement(text);
+    let text = known_good::mask_of(facts).await.apply_to_statement(text);
     human::truncate(
         redact::output(&text).replace(char::is_control, " ").trim(),
         MAX_TEXT_BYTES,

@@ -18,7 +18,7 @@ pub async fn of(facts: &Facts, period: Duration, reported: Option<Verdict>) -> V
         verdict.unwrap_or_else(|why| Verdict::Doubtful(format!("it cannot be examined: {why}")));
 
     // The text of a failure can quote a response.
-    let mask = known_good::mask(facts).await;
+    let mask = known_good::mask_of(facts).await;
     let masked = |text: String| redact::output(&mask.apply_to_statement(&text)).into_owned();
     match verdict {
         Verdict::Fails(why) => Verdict::Fails(masked(why)),

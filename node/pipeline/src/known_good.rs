@@ -5,7 +5,7 @@ use super::secrets::Secrets;
 use super::{Context, Dependencies};
 use hale_config::SharedConfig;
 use hale_executor::journal::Finished;
-use hale_host::facts::Facts;
+use hale_host::facts::{Facts, Resources};
 use hale_host::known_good::{PackageKeeper, Recorder, Store};
 use hale_host::served::CHECK_SUFFIX;
 use hale_host::{Clients, ReadError, Target};
@@ -66,14 +66,16 @@ impl KnownGood {
         target
             .settings
             .insert("name".into(), service.as_str().into());
-        let mut clients = config.executor.clients();
-        clients.known_good = self.store.clone();
+        let settings = config.executor.clients();
         let secrets = port(move |name: String| {
             let secret = Secrets::new(&config).resolve(&name);
             async move { secret.map_err(ReadError::Unreadable) }
         });
-        let clients = Arc::new(Clients::new(clients, secrets));
-        Facts::new(target, clients)
+        let resources = Resources {
+            clients: Clients::new(settings, secrets),
+            known_good: self.store.clone(),
+        };
+        Facts::new(target, Arc::new(resources))
     }
 
     /// Returns the changes since a time, and older ones that are not good yet. An unknown service

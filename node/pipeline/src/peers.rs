@@ -4,7 +4,7 @@
 use super::Context;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_URGENCY;
-use hale_host::known_good::{Peers, Profile, Profiler};
+use hale_host::known_good::{Peers, Profile, Profiler, differences_from_peers};
 use hale_model::peers::PeerDifference;
 use hale_model::port::port;
 use hale_model::sync::lock;
@@ -131,7 +131,8 @@ impl Context {
             return Some(vec![]);
         }
         let facts = self.known_good.facts(&request.service);
-        let found = Box::pin(self.profiler(&request).compare(&facts, peers)).await;
+        let profiler = self.profiler(&request);
+        let found = Box::pin(differences_from_peers(&facts, profiler, peers)).await;
         found
             .inspect_err(
                 |error| tracing::debug!(%error, "failed to compare a service with its peers"),

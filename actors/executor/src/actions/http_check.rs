@@ -18,7 +18,10 @@ const MAX_ERROR_CHARS: usize = 500;
 pub(super) async fn run(attempt: &Attempt<'_>, step: &HttpStep) -> Tried {
     let (url, timeout) = (attempt.text(&step.url)?, attempt.perform.timeout);
     let (method, parsed) = parse(&step.method, &url)?;
-    let (target, clients) = (crate::facts::target(attempt.env), &attempt.tools.clients);
+    let (target, clients) = (
+        crate::facts::target(attempt.env),
+        &attempt.tools.resources.clients,
+    );
     let exact = clients
         .http_check(&target, &url)
         .filter(|_| method != Method::POST);

@@ -113,7 +113,7 @@ async fn read(attempt: &Attempt<'_>, variable: &str) -> Result<Value, ActionErro
 
 fn server(attempt: &Attempt<'_>) -> Result<Server, ActionError> {
     let target = crate::facts::target(attempt.env);
-    let found = attempt.tools.clients.mysql(&target);
+    let found = attempt.tools.resources.clients.mysql(&target);
     found.map(|found| found.server).ok_or_else(|| {
         Invalid(
             "the service has no MySQL server; add `[[telemetry.mysql]]`, or set `mysql_connect`"

@@ -108,7 +108,7 @@ async fn read(attempt: &Attempt<'_>, setting: &str) -> Result<String, ActionErro
 }
 
 async fn send(attempt: &Attempt<'_>, argv: &[impl AsRef<str> + Sync]) -> Result<Value, Error> {
-    let clients = &attempt.tools.clients;
+    let clients = &attempt.tools.resources.clients;
     let found = clients.redis(&crate::facts::target(attempt.env));
     let found = found.ok_or_else(|| {
         let why = "the service has no Redis server; add `[[telemetry.redis]]`, or set its `port`";

@@ -32,7 +32,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
     let (name, env) = (&attempt.perform.step.name, attempt.env);
     let (service, mut reverts) =
         Box::pin(select(attempt.tools, attempt.context, name, step, env)).await?;
-    let (store, owner) = (attempt.tools.clients.known_good.clone(), service.clone());
+    let (store, owner) = (attempt.tools.resources.known_good.clone(), service.clone());
     let keep = move || {
         let kept = reverts
             .iter_mut()
@@ -75,7 +75,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
         "changed": true, "count": reverts.len(), "rejected": rejected, "safety": safety,
         "can_reapply": can_reapply, "done": done,
     });
-    let store = attempt.tools.clients.known_good.clone();
+    let store = attempt.tools.resources.known_good.clone();
     let note = move || {
         reverts
             .iter()
@@ -96,7 +96,7 @@ async fn reject(
         fingerprint,
         rejected_at,
     };
-    let known = attempt.tools.clients.known_good.rejections(service);
+    let known = attempt.tools.resources.known_good.rejections(service);
     let signatures = attempt
         .env
         .get(FACTS)
@@ -126,7 +126,7 @@ pub(super) async fn switch(attempt: &Attempt<'_>, revert: Revert) -> Result<bool
         Goal::Packages(all) => packages::switch(attempt, &revert, all).await.map(|()| true),
         Goal::Image(id) => {
             let target = crate::facts::target(attempt.env);
-            let store = attempt.tools.clients.known_good.clone();
+            let store = attempt.tools.resources.known_good.clone();
             let service = target.text("name").and_then(|n| ServiceName::new(n).ok());
             let latest =
                 blocking(move || Ok(service.and_then(|it| store.latest(&it).ok()?))).await?;
@@ -137,7 +137,7 @@ pub(super) async fn switch(attempt: &Attempt<'_>, revert: Revert) -> Result<bool
             Ok(true)
         }
         _ => {
-            let store = attempt.tools.clients.known_good.clone();
+            let store = attempt.tools.resources.known_good.clone();
             path::with_protected(attempt, move |protected| {
                 let delta = revert
                     .steps(&store)
@@ -162,7 +162,7 @@ pub(super) async fn select(
     step: &RestoreStep,
     env: &Env,
 ) -> Result<(ServiceName, Vec<Revert>), ActionError> {
-    let facts = crate::facts::about(env, &tools.clients);
+    let facts = crate::facts::about(env, &tools.resources);
     let service = facts
         .target()
         .text("name")
@@ -220,7 +220,7 @@ async fn validate(attempt: &Attempt<'_>) -> Result<(), ActionError> {
 }
 
 pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
-    let store = attempt.tools.clients.known_good.clone();
+    let store = attempt.tools.resources.known_good.clone();
     blocking(move || Ok(store.set_rejected(&state.service, state.fingerprint, state.rejected_at)))
         .await
 }

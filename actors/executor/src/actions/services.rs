@@ -24,7 +24,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServicesStep) -> Tried {
         .ok_or_else(|| Invalid("`names` must be a service, or a list of at most 16".into()))?;
 
     // An unknown name must not leave a stack half restarted.
-    let own = crate::facts::about(attempt.env, &attempt.tools.clients);
+    let own = crate::facts::about(attempt.env, &attempt.tools.resources);
     let mut services = vec![];
     for name in &names {
         let unknown = || {

@@ -27,7 +27,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
         let rows = Box::pin(owner.run(&query, stop)).await;
         ("the server".to_owned(), rows)
     } else {
-        let databases = &attempt.tools.clients.postgres;
+        let databases = &attempt.tools.resources.clients.postgres;
         let name = databases
             .choose(name.as_deref(), attempt.context.service.as_ref())
             .map_err(|e| Invalid(e.to_string()))?;

@@ -46,7 +46,7 @@ pub(super) async fn operate(
     }
     let step = UnitJob {
         systemd: Systemd::new(command::runner(&attempt.stop)),
-        clients: &attempt.tools.clients,
+        clients: &attempt.tools.resources.clients,
         unit,
         expect_state,
         stop: attempt.stop.clone(),

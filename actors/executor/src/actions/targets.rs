@@ -315,7 +315,8 @@ impl Tools {
         };
         let words = match server {
             Server::Postgres(database) => {
-                let (databases, service) = (&self.clients.postgres, context.service.as_ref());
+                let (databases, service) =
+                    (&self.resources.clients.postgres, context.service.as_ref());
                 let name = database.map(|d| text(d, env)).transpose()?;
                 let url = self.database_urls.get(
                     databases
@@ -325,11 +326,10 @@ impl Tools {
                 url.map(|url| vec![url.clone()])
             }
             Server::LocalPostgres(step) => Some(super::sql_query::owner(step, env)?.server()),
-            Server::Mysql => (self.clients.mysql(&target()))
+            Server::Mysql => (self.resources.clients.mysql(&target()))
                 .map(|found| [vec![found.server.client], found.server.connect].concat()),
-            Server::Redis => {
-                (self.clients.redis(&target())).map(|found| vec![found.server.address().to_owned()])
-            }
+            Server::Redis => (self.resources.clients.redis(&target()))
+                .map(|found| vec![found.server.address().to_owned()]),
         };
         let redacted = serde_json::from_value::<Vec<String>>(redact::value(json!(words)));
         Ok(redacted.ok().map(|words| words.join(" ")))

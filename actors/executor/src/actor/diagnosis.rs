@@ -189,7 +189,7 @@ async fn diagnose(
     let share = lock.map(|lock| lock.share());
 
     if let Some(service) = &incident.service {
-        let mask = shared.tools.clients.known_good.mask(service).await;
+        let mask = shared.tools.resources.known_good.mask(service).await;
         for finding in all.iter_mut().flat_map(|(_, findings)| findings) {
             finding.saw = mask.apply_to_statement(&finding.saw);
             for value in finding.facts.values_mut() {

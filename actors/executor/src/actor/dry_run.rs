@@ -67,7 +67,7 @@ pub(super) async fn describe(
         }
     }
     if let Some(service) = &plan.service {
-        let mask = shared.tools.clients.known_good.mask(service).await;
+        let mask = shared.tools.resources.known_good.mask(service).await;
         for check in &mut checks {
             mask.apply_to_value(&mut check.result);
         }

@@ -22,7 +22,7 @@ impl Shared {
             None => None,
         };
         let env = self.env(incident, &BTreeMap::new()).await;
-        let facts = crate::facts::about(&env, &self.tools.clients);
+        let facts = crate::facts::about(&env, &self.tools.resources);
 
         // The pager waits for clients, so none has to be served yet.
         match Box::pin(hale_host::verdict::of(&facts, Duration::ZERO, reported)).await {

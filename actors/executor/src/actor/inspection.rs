@@ -40,11 +40,11 @@ impl State {
             settings,
             incident: Value::Null,
         };
-        let facts = Facts::new(target, Arc::clone(&self.shared.tools.clients));
+        let facts = Facts::new(target, Arc::clone(&self.shared.tools.resources));
         tokio::spawn(async move {
             let names: Vec<String> = NAMES.iter().map(ToString::to_string).collect();
             let mut snapshot = facts.snapshot(&names).await;
-            let mask = hale_host::known_good::mask(&facts).await;
+            let mask = hale_host::known_good::mask_of(&facts).await;
             for value in snapshot.values.values_mut() {
                 mask.apply_to_fact(value);
             }

@@ -41,7 +41,7 @@ impl State {
     /// Reads the facts in a background task. The probes that follow share them.
     pub(super) fn measure(&mut self, incident: Incident, reply: RpcReplyPort<Diagnosis>) {
         let shared = Arc::clone(&self.shared);
-        let cache = Arc::new(Cache::new(Arc::clone(&shared.tools.clients)));
+        let cache = Arc::new(Cache::new(Arc::clone(&shared.tools.resources)));
         let signs = Arc::new(OnceLock::new());
 
         // IDs begin with their time, so the first is the oldest.
@@ -72,7 +72,7 @@ impl State {
     pub(super) fn facts_of(&self, incident: &IncidentId) -> Arc<Cache> {
         let latest = self.measurements.get(incident);
         let current = latest.and_then(|latest| latest.facts.upgrade());
-        current.unwrap_or_else(|| Arc::new(Cache::new(Arc::clone(&self.shared.tools.clients))))
+        current.unwrap_or_else(|| Arc::new(Cache::new(Arc::clone(&self.shared.tools.resources))))
     }
 
     /// Digests the signs of an incident's latest measurement in a background task.
@@ -95,12 +95,12 @@ async fn measure(shared: &Shared, facts: &Facts, incident: &Incident) -> Diagnos
         && measured.changes.is_none()
         && incident.changes.is_empty()
     {
-        let store = &shared.tools.clients.known_good;
+        let store = &shared.tools.resources.known_good;
         let recorded = store.changes(service, incident.opened_at).changes;
         measured.changes = Some(recorded.into_iter().take(MAX_ITEMS).collect());
     }
 
-    let mask = hale_host::known_good::mask(facts).await;
+    let mask = hale_host::known_good::mask_of(facts).await;
     for holder in measured.holders.iter_mut().flatten() {
         holder.name = mask.apply(&holder.name);
         holder.text = mask.apply_to_statement(&holder.text);

@@ -112,6 +112,7 @@ impl Shared {
             while let Some(shared) = weak.upgrade() {
                 let failed: BTreeMap<_, _> = shared
                     .tools
+                    .resources
                     .clients
                     .postgres
                     .stay_connected()
@@ -205,7 +206,7 @@ impl Shared {
             stop,
             round: Round::new(
                 Purpose::Run,
-                Arc::new(Cache::new(Arc::clone(&self.tools.clients))),
+                Arc::new(Cache::new(Arc::clone(&self.tools.resources))),
             ),
         }
     }
@@ -278,7 +279,7 @@ impl Shared {
             env,
             service: plan.service.as_ref(),
             config: &self.config,
-            clients: &self.tools.clients,
+            clients: &self.tools.resources.clients,
         }
     }
 
@@ -416,7 +417,7 @@ impl Shared {
         let Some(service) = incident.service.as_ref().filter(|_| is_escalation) else {
             return;
         };
-        let store = &self.tools.clients.known_good;
+        let store = &self.tools.resources.known_good;
         for warning in crate::guards::start_warnings(store, service).await {
             if !outcome.reason.contains(&warning) {
                 let reason = outcome.reason.trim_end_matches('.');

@@ -132,7 +132,7 @@ impl Guards<'_> {
     }
 
     async fn database_lock(&self, subject: &Subject) -> Reading {
-        let (name, databases) = (&subject.name, &self.tools.clients.postgres);
+        let (name, databases) = (&subject.name, &self.tools.resources.clients.postgres);
         let lock = databases.blocking_lock(|| subject.affected_pids(), runner(&self.stop));
         let why = |lock| format!("{name} is waiting for {lock}, which a restart does not release");
         Ok(lock.await?.map(why).map(Verdict::Refused))

@@ -130,7 +130,7 @@ impl Guards<'_> {
                 subjects.extend(Some(self.of_unit(unit)).filter(|s| s.service.is_none()));
             }
         }
-        let store = self.tools.clients.known_good.clone();
+        let store = self.tools.resources.known_good.clone();
         let read = move || {
             let (mounted, mut found) = (mounts::all(), vec![]);
             for subject in subjects {

@@ -95,7 +95,7 @@ impl Guards<'_> {
     }
 
     pub(super) fn forget_facts(&self) {
-        *lock(&self.round.facts) = Arc::new(Cache::new(Arc::clone(&self.tools.clients)));
+        *lock(&self.round.facts) = Arc::new(Cache::new(Arc::clone(&self.tools.resources)));
         lock(&self.round.units).clear();
     }
 

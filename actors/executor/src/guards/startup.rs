@@ -274,7 +274,7 @@ impl Guards<'_> {
         let unhealthy_for = status.startup.unhealthy_for.unwrap_or(Duration::MAX);
         let observation = Observation::of(
             &subject.config,
-            &self.tools.clients,
+            &self.tools.resources.clients,
             &status.unit,
             pids,
             unhealthy_for,

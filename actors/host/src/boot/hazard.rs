@@ -36,7 +36,7 @@ async fn unwanted_program(facts: &Facts) -> Result<Option<String>, ReadError> {
     let Some(manager) = manager_of(facts.target()) else {
         return Ok(None);
     };
-    let services = facts.clients.settings.services.iter();
+    let services = facts.resources.clients.settings.services.iter();
     let targets = services.map(|(name, settings)| Target::of_service(name, settings));
     let programs = targets.filter(|other| manager_of(other).as_ref() == Some(&manager));
     let known = Vec::from_iter(

@@ -178,7 +178,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
     Box::pin(edits::retest(facts, &mut evidence)).await;
     let (mut cause, mask) = (
         attempts::conclude(evidence.clone()),
-        crate::known_good::mask(facts).await,
+        crate::known_good::mask_of(facts).await,
     );
     let is_unchanged = evidence.changes.as_ref().is_some_and(Vec::is_empty);
     if let Some(known) = evidence
@@ -294,7 +294,7 @@ async fn program(target: &Target) -> Option<Result<crate::manager::State, ReadEr
 
 /// Returns whether the target is one of the node's services, and no snapshot shows that a check passed.
 fn is_unproven(facts: &Facts, address: &str) -> bool {
-    let mut services = facts.clients.settings.services.keys();
+    let mut services = facts.resources.clients.settings.services.keys();
     services.any(|name| Some(name.as_str()) == facts.target().text("name"))
         && facts
             .known_good()

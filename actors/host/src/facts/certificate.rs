@@ -86,7 +86,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Certificate> {
     let url = url.filter(|url| url.scheme() == "https");
     let check = url
         .as_ref()
-        .and_then(|url| facts.clients.http_check(&target, url.as_str()));
+        .and_then(|url| facts.resources.clients.http_check(&target, url.as_str()));
     let access = crate::http::access(check).await.ok().flatten();
     let name = target
         .text("tls_name")

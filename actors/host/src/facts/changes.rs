@@ -28,14 +28,19 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
     };
     let mut items = Box::pin(known_good::differences(facts)).await?;
     Box::pin(blame::annotate(facts, &mut items)).await;
-    let mask = known_good::mask(facts).await;
+    let mask = known_good::mask_of(facts).await;
 
     if let Some(failure) = Box::pin(failure(facts, &snapshot)).await {
-        let store = &facts.clients.known_good;
+        let store = &facts.resources.known_good;
         let restores = known_good::service_of(facts)
             .map(|service| store.restores_before(&service, failure.began_at));
 
-        let mut more = Box::pin(unheld::find(facts, failure, &items)).await;
+        let mut more = match known_good::own_snapshot(facts) {
+            Ok(Some((service, known))) => {
+                Box::pin(unheld::find(store, service, known, failure, &items)).await
+            }
+            _ => vec![],
+        };
         for evidence in more.iter_mut().filter_map(|item| item.evidence.as_mut()) {
             *evidence = excerpt(&mask.apply(evidence));
         }

@@ -63,7 +63,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DataOwner> {
         c.state != State::Good && c.part <= Part::Configuration && !is_temporary(&c.subject)
     });
     let service = facts.service().await?.cloned().unwrap_or_default();
-    let terminals = facts.clients.terminals;
+    let terminals = facts.resources.clients.terminals;
 
     let measure = move || -> Result<_, ReadError> {
         let Some((directory, foreign)) = find(&known) else {

@@ -138,7 +138,7 @@ async fn upstream(facts: &Facts) -> Option<Dependency> {
         timeout: UPSTREAM_TIMEOUT,
         reads_body: false,
     };
-    let is_up = match facts.clients.http_check(facts.target(), url) {
+    let is_up = match facts.resources.clients.http_check(facts.target(), url) {
         Some(check) => Probe::Http(Box::new(check.clone()))
             .monitor(attempt)
             .await

@@ -67,9 +67,9 @@ impl Health {
 async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
     let address = check.address();
     let invalid = || ReadError::Malformed(format!("`{address}` is not an HTTP or HTTPS URL"));
-    let monitored = check.monitored(&facts.clients, facts.target());
+    let monitored = check.monitored(&facts.resources.clients, facts.target());
     let probe = check
-        .as_monitored(&facts.clients, facts.target())
+        .as_monitored(&facts.resources.clients, facts.target())
         .ok_or_else(invalid)?;
     let timeout = check
         .timeout_ms
@@ -152,11 +152,13 @@ async fn of_clients(target: &Target, probes: bool) -> Option<Health> {
 /// Returns the names under which a snapshot records that the target's checks have passed.
 pub(crate) fn ids(facts: &Facts) -> std::collections::BTreeSet<String> {
     let (checks, mut ids) = (Check::all(facts.target()), addresses(facts.target()));
-    ids.extend(
-        checks
-            .iter()
-            .filter_map(|check| Some(check.monitored(&facts.clients, facts.target())?.id())),
-    );
+    ids.extend(checks.iter().filter_map(|check| {
+        Some(
+            check
+                .monitored(&facts.resources.clients, facts.target())?
+                .id(),
+        )
+    }));
     ids
 }
 
@@ -165,7 +167,7 @@ pub(crate) fn has_unfit(facts: &Facts) -> bool {
     let checks = Check::all(facts.target());
     checks
         .iter()
-        .filter_map(|check| check.monitored(&facts.clients, facts.target()))
+        .filter_map(|check| check.monitored(&facts.resources.clients, facts.target()))
         .any(is_unfit)
 }
 

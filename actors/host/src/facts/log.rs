@@ -80,7 +80,7 @@ pub async fn recent(facts: &Facts, limit: usize) -> Result<Vec<(Timestamp, Strin
     });
     let (mut lines, mask) = (
         Box::pin(since_fault(&facts)).await?.all,
-        crate::known_good::mask(&facts).await,
+        crate::known_good::mask_of(&facts).await,
     );
     lines.retain(|line| line.author != Author::Client);
     let last = lines.iter().skip(lines.len().saturating_sub(limit));
@@ -148,7 +148,7 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     {
         all.extend(clean(reported_lines(target)));
     }
-    let mask = crate::known_good::mask(facts).await;
+    let mask = crate::known_good::mask_of(facts).await;
     all.sort_by_key(|line| line.at);
     let published = all.iter().filter(|line| line.author != Author::Client);
     let latest = published.rev().take(MAX_PUBLISHED_LINES);

@@ -45,7 +45,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Memory> {
         Some(unit) => blocking(move || proc::in_unit(&unit)).await??,
         None => process::pids(facts).await?,
     };
-    let store = &facts.clients.known_good;
+    let store = &facts.resources.known_good;
     let usual_bytes = service_of(facts).and_then(|name| store.usual_memory(&name));
 
     blocking(move || {

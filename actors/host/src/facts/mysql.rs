@@ -60,7 +60,7 @@ pub struct IdleSession {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Mysql> {
-    let Some(found) = facts.clients.mysql(facts.target()) else {
+    let Some(found) = facts.resources.clients.mysql(facts.target()) else {
         return Ok(None);
     };
     // A slow query must not look like a server that does not respond.

@@ -97,7 +97,7 @@ struct Status {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Postgres> {
-    let databases = &facts.clients.postgres;
+    let databases = &facts.resources.clients.postgres;
     let Some(found) = databases.locate(facts.target()) else {
         return Ok(None);
     };
@@ -184,7 +184,7 @@ impl Reader<'_> {
         text: &'static str,
         bind: Vec<Value>,
     ) -> Result<Vec<T>, Error> {
-        let databases = &self.facts.clients.postgres;
+        let databases = &self.facts.resources.clients.postgres;
         let rows = Box::pin(databases.read(self.name, text, bind, QUERY_TIMEOUT)).await?;
         clients::typed(rows)
     }

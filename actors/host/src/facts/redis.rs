@@ -55,13 +55,13 @@ pub struct Info {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Redis> {
-    let Some(found) = facts.clients.redis(facts.target()) else {
+    let Some(found) = facts.resources.clients.redis(facts.target()) else {
         return Ok(None);
     };
     let mut info = None;
     let ping = within(
         PING_TIMEOUT,
-        query(&facts.clients, &found.server, &mut info),
+        query(&facts.resources.clients, &found.server, &mut info),
     )
     .await;
     let server = Reachability::new(found.is_target, ping.err().as_ref());

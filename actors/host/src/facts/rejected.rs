@@ -22,7 +22,7 @@ pub struct Rejected {
 pub(super) async fn read(facts: &Facts) -> Read<Rejected> {
     let (Some(service), store) = (
         known_good::service_of(facts),
-        facts.clients.known_good.clone(),
+        facts.resources.known_good.clone(),
     ) else {
         return Ok(None);
     };

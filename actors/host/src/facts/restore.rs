@@ -92,7 +92,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
     let Some(service) = known_good::service_of(facts) else {
         return Ok(None);
     };
-    let store = facts.clients.known_good.clone();
+    let store = facts.resources.known_good.clone();
     let consent = store.deploy(&service).filter(|deploy| deploy.is_rejected);
     if changes.is_empty() && consent.is_none() {
         return Ok(None);
@@ -115,7 +115,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
     if let Some(unit) = &latest.manager_unit {
         changes.retain(|c| c.subject.contains(unit) == fault.manager_unit.is_some());
     }
-    let mask = known_good::mask(facts).await;
+    let mask = known_good::mask_of(facts).await;
     let (reverts, obstacle) = Box::pin(ways(facts, &service, &changes)).await?;
     let owned = (reverts.clone(), snapshots.clone(), store.clone());
     let suspects = blocking(move || suspects::all(changes, &owned.0, &owned.1, &owned.2)).await??;
@@ -147,7 +147,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
             Some(Box::pin(author::measure(&tied)).await)
         }
     };
-    let terminals = facts.clients.terminals;
+    let terminals = facts.resources.clients.terminals;
     blocking(move || {
         let planner = Planner {
             rejections: store.rejections(&service),
@@ -178,7 +178,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
 pub async fn reverts(facts: &Facts, service: &ServiceName) -> Result<Vec<Revert>, ReadError> {
     let changes = Box::pin(known_good::differences(facts)).await?;
     let (all, _) = Box::pin(ways(facts, service, &changes)).await?;
-    let (store, service) = (facts.clients.known_good.clone(), service.clone());
+    let (store, service) = (facts.resources.known_good.clone(), service.clone());
     let reversals = blocking(move || store.reversals(&service)).await?;
     Ok(all.into_iter().flatten().chain(reversals).collect())
 }
@@ -189,10 +189,13 @@ async fn ways(
     service: &ServiceName,
     changes: &[Change],
 ) -> Result<(Vec<Vec<Revert>>, Option<String>), ReadError> {
-    let (store, owned) = (facts.clients.known_good.clone(), changes.to_vec());
+    let (store, owned) = (facts.resources.known_good.clone(), changes.to_vec());
     let snapshots = store.all(service)?;
     let latest = snapshots.first().cloned().unwrap_or_default();
     let mut all = blocking(move || Revert::all(&owned, &snapshots, &store)).await?;
-    let obstacle = Box::pin(Revert::add_packaged(facts, changes, &latest, &mut all)).await;
+    let container = super::container::in_place_of_unit(facts);
+    let store = &facts.resources.known_good;
+    let packaged = Revert::add_packaged(store, container, changes, &latest, &mut all);
+    let obstacle = Box::pin(packaged).await;
     Ok((all, obstacle))
 }

@@ -105,9 +105,9 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
 async fn graph(facts: &Facts) -> Graph {
     let mut graph = Graph::new();
     let mut members: Vec<(&ServiceName, Member)> = vec![];
-    for name in facts.clients.settings.services.keys() {
+    for name in facts.resources.clients.settings.services.keys() {
         let needs = graph.entry(name.clone()).or_default();
-        if let Some(servers) = facts.clients.known_good.servers() {
+        if let Some(servers) = facts.resources.known_good.servers() {
             needs.extend((servers.local)(name.clone()).await);
         }
         if let Some(other) = facts.of_service(name)

@@ -73,7 +73,7 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
                 .files
                 .values()
                 .any(|file| file.part == Part::Release && file.content.is_some());
-        traits.package_gaps = known.package_gaps(&facts.clients.known_good);
+        traits.package_gaps = known.package_gaps(&facts.resources.known_good);
         traits.is_packaged = known.image.is_some() || !traits.package_gaps.is_empty();
     }
     Ok(traits)

@@ -9,6 +9,7 @@ use super::store::edits;
 use super::tree::{self, Tree};
 use super::{Snapshot, Store, layout, now, places, sources, versions};
 use crate::belonging::account_of;
+use crate::container::Container;
 use crate::facts::Facts;
 use crate::proc::{self, mounts};
 use crate::{ReadError, Target};
@@ -134,9 +135,9 @@ impl Capture {
     /// Reads the versions with which a new process runs, and adds their changes to `good`.
     pub(super) async fn add_versions(
         &mut self,
-        facts: &Facts,
         service: &ServiceName,
-        (old, running): (&Snapshot, &Running),
+        old: &Snapshot,
+        container: Option<Container>,
         good: &mut Vec<Change>,
     ) {
         let next = &mut self.scan.state;
@@ -147,7 +148,7 @@ impl Capture {
             next.package = versions::package(program).await;
         }
         let mut replaced = vec![];
-        if let Some(container) = versions::container(facts, running).await {
+        if let Some(container) = container {
             replaced = versions::of_container(service, old, &container);
             (next.image, next.container) = (Some(container.image), Some(container.definition));
         }

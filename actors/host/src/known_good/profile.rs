@@ -9,15 +9,15 @@ pub use contrast::Peers;
 
 use super::running::{Running, identity};
 use super::scan::Scan;
-use super::{Snapshot, Store, own_snapshot, service_of, sources, versions};
-use crate::facts::Facts;
-use crate::{ReadError, blocking, path, proc};
+use super::{Snapshot, Store, sources, versions};
+use crate::{ReadError, Target, blocking, path, proc};
 use hale_model::peers::{Kind, PeerDifference};
 use hale_model::{Digest, HostName, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 
 /// Stands for the host's own name in a path.
 const HOST: &str = "{host}";
@@ -38,6 +38,19 @@ struct Item {
     /// Stands in for the content of a large or binary file.
     size: Option<Digest>,
     variables: Option<BTreeMap<String, Digest>>,
+}
+
+/// The service that is compared, as it is now.
+#[derive(Debug, Default)]
+pub struct Subject {
+    /// Its settings.
+    pub target: Target,
+    /// Its processes.
+    pub running: Running,
+    /// The image of its container.
+    pub image: Option<String>,
+    /// Its name and its latest snapshot.
+    pub latest: Option<(ServiceName, Arc<Snapshot>)>,
 }
 
 /// Creates one host's profiles for one comparison. It has no `Debug`, because it holds the key.
@@ -70,21 +83,25 @@ impl Profiler {
         })
     }
 
-    /// Reads the service as it is now, and returns how it differs from healthy hosts. It needs
-    /// neither a snapshot nor a process.
+    /// Reads the service's files, and returns how it differs from healthy hosts. It needs neither a
+    /// snapshot nor a process.
     ///
     /// # Errors
-    /// If the state of the service cannot be read.
+    /// If its files cannot be read.
     pub async fn compare(
         self,
-        facts: &Facts,
+        store: Store,
+        subject: Subject,
         peers: Peers,
     ) -> Result<Vec<PeerDifference>, ReadError> {
-        let old = own_snapshot(facts).ok().flatten().map(|(_, old)| old);
-        let running = Box::pin(Running::read(facts, None)).await?;
-        let container = Box::pin(versions::container(facts, &running)).await;
-        let image = container.map(|container| container.image);
-        let (target, known) = (facts.target().clone(), old.clone());
+        let Subject {
+            target,
+            running,
+            image,
+            latest,
+        } = subject;
+        let old = latest.as_ref().map(|(_, old)| Arc::clone(old));
+        let known = old.clone();
         let mut scan = blocking(move || {
             let found = match running.main() {
                 Some(_) => sources::find(&target, &running),
@@ -97,12 +114,9 @@ impl Profiler {
         .await?;
         scan.state.image = image;
         scan.state.package = Box::pin(package(&scan.state, old.as_deref())).await;
-        let (store, service) = (facts.clients.known_good.clone(), service_of(facts));
         blocking(move || {
             let own = self.profile(&scan.state, |path: &Path| scan.text(path));
-            let past = service
-                .zip(old)
-                .map(|(name, old)| self.of_stored(&store, &name, &old));
+            let past = latest.map(|(name, old)| self.of_stored(&store, &name, &old));
             // Another host chose this path, so nothing but its existence is read.
             let is_missing =
                 |name: &str| path::metadata(name).is_err_and(|e| e.kind() == ErrorKind::NotFound);

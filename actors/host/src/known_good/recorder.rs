@@ -92,7 +92,7 @@ impl Recorder {
         interval: Duration,
         facts: impl Fn() -> Facts + Send + Sync + 'static,
     ) -> Self {
-        let (start, store) = (Instant::now(), facts().clients.known_good.clone());
+        let (start, store) = (Instant::now(), facts().resources.known_good.clone());
         Self {
             service,
             store,

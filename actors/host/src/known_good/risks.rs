@@ -5,7 +5,7 @@ pub(crate) mod certificates;
 mod paths;
 
 use super::scan::Scan;
-use super::{Snapshot, differences, mask, service_of};
+use super::{Snapshot, differences, mask_of, service_of};
 use crate::facts::Facts;
 use crate::{Properties, ReadError, Target, blocking, config_test, path, tool};
 use hale_model::change::{Change, Part, State};
@@ -65,7 +65,7 @@ pub async fn of_start(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
         None => None,
     };
     let (known, is_valid) = (known.unwrap_or_default(), matches!(tested, Some((true, _))));
-    let (store, service) = (facts.clients.known_good.clone(), service_of(facts));
+    let (store, service) = (facts.resources.known_good.clone(), service_of(facts));
     let (mut risks, renewed) = blocking(move || {
         let scan = Scan::of(&known.sources);
         let mut risks = paths::risks(&known, &scan, shown.as_ref(), is_valid);
@@ -82,7 +82,7 @@ pub async fn of_start(facts: &Facts) -> Result<Vec<Risk>, ReadError> {
         risks.push(risk);
     }
     if let Some((false, output)) = tested {
-        add_rejection(&mut risks, &mask(facts).await.apply(&output), &changes);
+        add_rejection(&mut risks, &mask_of(facts).await.apply(&output), &changes);
     }
     risks.sort_by_key(|risk| !risk.blocks_start);
     Ok(risks)

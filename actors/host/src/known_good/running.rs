@@ -34,8 +34,9 @@ pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_millis(250);
 /// A reload starts all workers within this time. Workers that are recycled have different ages.
 const MAX_SPAWN_PERIOD: Duration = Duration::from_secs(5);
 
+/// A service's unit, processes and sockets at one time.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Running {
+pub struct Running {
     pub(super) unit: Option<Properties>,
     /// The main process, and then the oldest others.
     pub(super) processes: Vec<Process>,
@@ -63,22 +64,12 @@ pub(super) fn identity(process: &Process) -> (i32, u64) {
 }
 
 impl Running {
-    /// Reads the service. With the `known` properties of its unit, this starts no program.
-    pub(super) async fn read(facts: &Facts, known: Option<Properties>) -> Result<Self, ReadError> {
-        let name = facts.target().text("unit").filter(|_| systemd::is_booted());
-        let unit = match (known, name) {
-            (None, Some(name)) => tool::show(&[name], PROPERTIES).await?.pop(),
-            (known, _) => known,
-        };
-        let pids = match unit {
-            Some(_) => None,
-            None => facts.service().await?.map(|service| service.pids.clone()),
-        };
-        let port = configured::port(facts.target()).await;
-        blocking(move || Self::of(unit, pids.unwrap_or_default(), port)).await?
-    }
-
-    fn of(unit: Option<Properties>, pids: Vec<i32>, port: Option<u16>) -> Result<Self, ReadError> {
+    /// Reads the processes of a unit, or else those with the `pids`. This blocks.
+    pub(crate) fn of(
+        unit: Option<Properties>,
+        pids: Vec<i32>,
+        port: Option<u16>,
+    ) -> Result<Self, ReadError> {
         let main = unit.as_ref().and_then(|unit| unit.number("MainPID"));
         let mut processes = proc::existing(&match &unit {
             Some(unit) => belonging::without_sessions(unit.id(), proc::in_unit(unit.id())?),
@@ -243,4 +234,23 @@ impl Running {
         let entries = tool::journal().readable_entries(&query, "_PID").await;
         entries.ok()?.pop()?.time()
     }
+}
+
+/// Reads the service's processes and sockets.
+/// With the `known` properties of its unit, this starts no program.
+pub(crate) async fn read_running(
+    facts: &Facts,
+    known: Option<Properties>,
+) -> Result<Running, ReadError> {
+    let name = facts.target().text("unit").filter(|_| systemd::is_booted());
+    let unit = match (known, name) {
+        (None, Some(name)) => tool::show(&[name], PROPERTIES).await?.pop(),
+        (known, _) => known,
+    };
+    let pids = match unit {
+        Some(_) => None,
+        None => facts.service().await?.map(|service| service.pids.clone()),
+    };
+    let port = configured::port(facts.target()).await;
+    blocking(move || Running::of(unit, pids.unwrap_or_default(), port)).await?
 }

@@ -10,6 +10,7 @@ mod unused;
 
 use super::adopt::Loads;
 use super::capture::Capture;
+use super::running::Running;
 use super::*;
 use crate::Target;
 use crate::path::Control;

@@ -5,11 +5,8 @@
 
 use super::snapshot::modified_at;
 use super::tree::{self, MAX_BURST_GAP, written_at};
-use super::{
-    Place, Purpose, RECENT_PERIOD, Snapshot, blame, compare, layout, own_snapshot, versions,
-};
+use super::{Place, Purpose, RECENT_PERIOD, Snapshot, Store, blame, compare, layout, versions};
 use crate::blocking;
-use crate::facts::Facts;
 use crate::path::{Last, Resolved};
 use hale_model::change::{Change, Part, State};
 use hale_model::{ServiceName, Timestamp};
@@ -43,11 +40,14 @@ pub(crate) struct Failure {
 }
 
 /// Returns the changes that the `listed` ones do not cover. Their evidence is not masked yet.
-pub(crate) async fn find(facts: &Facts, failure: Failure, listed: &[Change]) -> Vec<Change> {
-    let Ok(Some((service, known))) = own_snapshot(facts) else {
-        return vec![];
-    };
-    let others = facts.clients.known_good.others(&service).into_iter();
+pub(crate) async fn find(
+    store: &Store,
+    service: ServiceName,
+    known: Arc<Snapshot>,
+    failure: Failure,
+    listed: &[Change],
+) -> Vec<Change> {
+    let others = store.others(&service).into_iter();
     let runners = Vec::from_iter(others.filter(|other| other.runs_scripts_of(&known)));
 
     let mut all = vec![];

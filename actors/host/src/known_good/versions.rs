@@ -44,7 +44,7 @@ pub(super) async fn package(program: &Path) -> Option<String> {
 }
 
 /// Returns the container that the setting `container` or the unit names.
-pub(super) async fn container(facts: &Facts, running: &Running) -> Option<Container> {
+pub(crate) async fn container_of(facts: &Facts, running: &Running) -> Option<Container> {
     if facts.target().text("container").is_some() {
         return facts.container().await.ok().flatten().cloned();
     }
@@ -153,12 +153,12 @@ async fn rewritten_at(old: &Snapshot, paths: &[PathBuf]) -> Option<Timestamp> {
     Some(changed_at(&found)).filter(|at| *at > old.started_at)
 }
 
-/// Compares the container, and the packages of the changed `files`.
+/// Compares the container, and the packages of the changed `files`. It awaits `container` only if
+/// the snapshot has an image.
 pub(super) async fn changes(
-    facts: &Facts,
     service: &ServiceName,
     old: &Snapshot,
-    running: &Running,
+    container: impl Future<Output = Option<Container>>,
     files: &[Change],
 ) -> Vec<Change> {
     let mut found = vec![];
@@ -167,7 +167,7 @@ pub(super) async fn changes(
         found.extend(change.map(|change| Change { at, ..change }));
     }
     if old.image.is_some()
-        && let Some(container) = container(facts, running).await
+        && let Some(container) = container.await
     {
         let (state, changes) = (State::Unverified, of_container(service, old, &container));
         found.extend(changes.into_iter().map(|change| Change { state, ..change }));

@@ -1,9 +1,10 @@
 //! Finds a service that runs without the volume that held its data. Its checks pass all the same.
 
-use super::{Purpose, RECENT_PERIOD, Snapshot, now, own_snapshot};
+use super::{Purpose, RECENT_PERIOD, Snapshot, Store, now, own_snapshot};
 use crate::facts::Facts;
 use crate::proc::mounts;
 use crate::{ReadError, blocking};
+use hale_model::ServiceName;
 use hale_model::change::{Change, Kind, Part};
 use std::path::{Path, PathBuf};
 
@@ -13,9 +14,17 @@ pub(crate) async fn lost_volume(facts: &Facts) -> Result<Option<PathBuf>, ReadEr
     let Ok(Some((service, snapshot))) = own_snapshot(facts) else {
         return Ok(None);
     };
-    let store = &facts.clients.known_good;
-    let recent = store.changes(&service, now().minus(RECENT_PERIOD)).changes;
-    Ok(find(&snapshot, &recent, &blocking(mounts::all).await??))
+    lost(&facts.resources.known_good, &service, &snapshot).await
+}
+
+/// Returns the mount point of a volume that held a snapshot's data, and is no longer mounted.
+pub(crate) async fn lost(
+    store: &Store,
+    service: &ServiceName,
+    snapshot: &Snapshot,
+) -> Result<Option<PathBuf>, ReadError> {
+    let recent = store.changes(service, now().minus(RECENT_PERIOD)).changes;
+    Ok(find(snapshot, &recent, &blocking(mounts::all).await??))
 }
 
 fn find(snapshot: &Snapshot, recent: &[Change], table: &[mounts::Mount]) -> Option<PathBuf> {

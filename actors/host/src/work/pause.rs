@@ -64,7 +64,7 @@ pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadE
     if roles::is_application(&main.name, &main.name)
         && let Some(line) = announcement(&Box::pin(lines(facts, &main)).await?, is_quiet)
     {
-        let mask = crate::known_good::mask(facts).await;
+        let mask = crate::known_good::mask_of(facts).await;
         return Ok(Some(format!(
             "it logged \"{}\"",
             excerpt(&mask.apply(line))

@@ -62,7 +62,11 @@ pub(in crate::actions) async fn apply(
                 .await
                 .map(drop);
         }
-        Goal::File(digest, _) => attempt.tools.clients.known_good.content(service, digest)?,
+        Goal::File(digest, _) => attempt
+            .tools
+            .resources
+            .known_good
+            .content(service, digest)?,
         _ => vec![],
     };
     let data_dir = attempt.tools.data_dir.clone();

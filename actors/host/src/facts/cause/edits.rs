@@ -75,7 +75,7 @@ pub(super) async fn read(facts: &Facts, evidence: &mut Evidence) -> Result<Edits
     let deployed = deployed.max(
         snapshot
             .as_ref()
-            .and_then(|known| facts.clients.known_good.restored_at(known)),
+            .and_then(|known| facts.resources.known_good.restored_at(known)),
     );
     let edits = blocking(move || {
         match &snapshot {

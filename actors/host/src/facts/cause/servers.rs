@@ -165,7 +165,7 @@ async fn resolved(address: &str, peers: &BTreeMap<String, bool>) -> Option<bool>
 
 fn other_services(facts: &Facts) -> Vec<Facts> {
     let own = facts.target();
-    let targets = facts.clients.targets();
+    let targets = facts.resources.clients.targets();
     let key = if own.text("unit").is_some() {
         "unit"
     } else {

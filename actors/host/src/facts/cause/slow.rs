@@ -31,7 +31,7 @@ pub(super) fn fails(facts: &Facts, service: &Service) -> bool {
     let checks = Check::all(facts.target());
     let probe = checks
         .iter()
-        .filter_map(|check| check.as_monitored(&facts.clients, facts.target()))
+        .filter_map(|check| check.as_monitored(&facts.resources.clients, facts.target()))
         .find(|probe| matches!(probe, Probe::Http(_)));
     let pid = service
         .pids

@@ -61,7 +61,7 @@ pub(super) async fn holders(survey: &Survey<'_>, product: &str) -> Found {
 
 /// Returns the node's services that are servers of a product.
 fn servers(facts: &Facts, product: &str) -> Vec<Target> {
-    let all = facts.clients.targets();
+    let all = facts.resources.clients.targets();
     let with_incident = |target: Target| Target {
         incident: facts.target().incident.clone(),
         ..target
@@ -107,7 +107,7 @@ async fn load(facts: &Facts, product: &str) -> Read<Load> {
             Load::of(&found.server, found.sessions.pool.as_ref(), port)
         }),
         _ => facts.redis().await?.map(|found| {
-            let located = facts.clients.redis(facts.target());
+            let located = facts.resources.clients.redis(facts.target());
             let port =
                 located.and_then(|l| address::split(l.server.address()).map(|(_, port)| port));
             let mut load = Load::of(&found.server, None, port.unwrap_or(REDIS_PORT));
@@ -126,10 +126,16 @@ async fn load(facts: &Facts, product: &str) -> Read<Load> {
 }
 
 fn postgres_port(facts: &Facts) -> Option<u16> {
-    match facts.clients.postgres.locate(facts.target())?.server {
+    match facts
+        .resources
+        .clients
+        .postgres
+        .locate(facts.target())?
+        .server
+    {
         Server::Address(_, port) => Some(port),
         Server::Database(name) => {
-            let url = &facts.clients.settings.databases.get(&name)?.url;
+            let url = &facts.resources.clients.settings.databases.get(&name)?.url;
             Some(url.parse::<Address>().ok()?.endpoint()?.1)
         }
     }

@@ -85,7 +85,7 @@ pub(super) async fn observe(
     let tried = incident["tags"]["tried_in_vain"]
         .as_str()
         .unwrap_or_default();
-    let store = &facts.clients.known_good;
+    let store = &facts.resources.known_good;
     let failed_fix_at = changes
         .first()
         .and_then(|change| store.failed_fix(&change.service));
@@ -206,6 +206,7 @@ async fn errors_in_front(facts: &Facts, latest: &Snapshot) -> Vec<(Timestamp, St
         .collect::<Vec<_>>()
     {
         for other in facts
+            .resources
             .clients
             .targets()
             .map(|target| facts.about(target))

@@ -48,7 +48,7 @@ pub(super) struct Reader(pub(super) Server, pub(super) Option<i32>);
 type Outlines = BTreeMap<[String; 2], String>;
 
 pub(super) async fn read(facts: &Facts) -> Result<Schema, Unreadable> {
-    let located = facts.clients.mysql(facts.target());
+    let located = facts.resources.clients.mysql(facts.target());
     let server = located.ok_or("its address is unknown")?.server;
     let main = role::processes(facts, &["mysqld", "mariadbd"]).await.ok();
     let reader = Reader(server, main.map(|(main, _)| main.pid));

@@ -7,8 +7,9 @@ use crate::container::Health;
 use crate::facts::{Facts, container, health};
 use crate::known_good::adopt::Loads;
 use crate::known_good::capture::{Capture, was_rejected};
-use crate::known_good::running::{CLOCK_TOLERANCE, Running, identity, start_of};
-use crate::known_good::{Snapshot, compare, now, own_snapshot, packages, versions};
+use crate::known_good::running::{CLOCK_TOLERANCE, Running, identity, read_running, start_of};
+use crate::known_good::versions::{self, container_of};
+use crate::known_good::{Snapshot, compare, now, own_snapshot, packages};
 use crate::{ReadError, blocking, proc};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Part};
@@ -37,7 +38,7 @@ impl Recorder {
         if health::has_unfit(facts) {
             return Ok(Outcome::Idle);
         }
-        let running = Arc::new(Running::read(facts, self.unit.take()).await?);
+        let running = Arc::new(read_running(facts, self.unit.take()).await?);
         self.unit.clone_from(&running.unit);
         self.processes.extend(running.main().cloned());
         match running.property("ActiveState") {
@@ -226,8 +227,9 @@ impl Recorder {
             good.extend(moved.map(|change| Change { at, ..change }));
         }
         if let Some(started_at) = loads.start {
+            let container = container_of(facts, &running).await;
             capture
-                .add_versions(facts, &self.service, (&old, &running), &mut good)
+                .add_versions(&self.service, &old, container, &mut good)
                 .await;
             let habits = &mut capture.scan.state.habits;
             habits.start_ms = Some(self.start_ms(&old, started_at));
@@ -301,8 +303,8 @@ impl Recorder {
             .adopt(&self.service, next, capture.scan.contents, good);
         if let Some(latest) = self.store.latest(&self.service)? {
             if !pending.is_empty() || latest.owners.iter().any(|all| !all.is_empty()) {
-                let more =
-                    versions::changes(facts, &self.service, &latest, &running, &pending).await;
+                let container = container_of(facts, &running);
+                let more = versions::changes(&self.service, &latest, container, &pending).await;
                 pending.extend(more);
             }
             self.store.note(&self.service, &latest, pending);

@@ -49,7 +49,7 @@ impl Replication {
 
     /// Updates the role in the latest snapshot.
     pub(super) async fn update(&mut self, facts: &Facts, service: &ServiceName) {
-        let store = &facts.clients.known_good;
+        let store = &facts.resources.known_good;
         if let Ok(Some(latest)) = store.latest(service) {
             let mut next = Snapshot::clone(&latest);
             let change = self.read(facts, service, &mut next).await;

@@ -5,11 +5,10 @@ mod debian;
 use super::upgrade::Upgrade;
 use super::{Goal, Revert};
 use crate::blocking;
-use crate::container::{self, Engine};
-use crate::facts::Facts;
+use crate::container::{self, Container, Engine};
 use crate::known_good::packages::Obstacle;
 use crate::known_good::tree::MAX_DEPLOY_PERIOD;
-use crate::known_good::{Snapshot, layout, packages, versions};
+use crate::known_good::{Snapshot, Store, layout, packages, versions};
 use hale_model::change::{Change, Part, State};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,10 +22,9 @@ const OF_IMAGE: [&str; 4] = [
     versions::IMAGE.1,
 ];
 
-async fn of_image(facts: &Facts, latest: &Snapshot) -> Result<Revert, Obstacle> {
+async fn of_image(own: Option<&Container>, latest: &Snapshot) -> Result<Revert, Obstacle> {
     // A unit would create its container again with the new image.
-    let own = crate::facts::container::in_place_of_unit(facts)
-        .await
+    let own = own
         .filter(|own| own.engine == Engine::Docker)
         .ok_or("Hale restores only Docker containers that no unit runs")?;
     let ids = latest.image_id().zip(versions::image_id(&own.image));
@@ -84,9 +82,11 @@ impl Revert {
     }
 
     /// Replaces the ways to undo each change that a package or an image has brought. Returns why
-    /// there is none.
+    /// there is none. `container` is the one that runs in place of a unit, and is awaited only if the
+    /// image has changed.
     pub(crate) async fn add_packaged(
-        facts: &Facts,
+        store: &Store,
+        container: impl Future<Output = Option<&Container>>,
         changes: &[Change],
         latest: &Arc<Snapshot>,
         ways: &mut [Vec<Self>],
@@ -125,13 +125,12 @@ impl Revert {
                     || change.part <= Part::Configuration && brought.contains(own)
                     || change.part == Part::Release && paths.any(|path| path.starts_with(own))
             };
-            let store = &facts.clients.known_good;
             let way = Box::pin(debian::revert(store, latest, &upgraded)).await;
             set(&is_part, way);
         }
 
         if is_open(versions::IMAGE.1) {
-            let way = Box::pin(of_image(facts, latest)).await;
+            let way = Box::pin(of_image(container.await, latest)).await;
             set(&|change| OF_IMAGE.contains(&change.subject.as_str()), way);
         }
         obstacle

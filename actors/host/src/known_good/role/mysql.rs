@@ -14,7 +14,7 @@ const STATEMENTS: &str = "SELECT @@read_only IN ('1', 'ON') AS is_read_only;\n\
 const SYNTAX_ERROR: u32 = 1064;
 
 pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
-    let found = facts.clients.mysql(facts.target());
+    let found = facts.resources.clients.mysql(facts.target());
     let server = found
         .ok_or_else(|| unknown("its address is unknown"))?
         .server;

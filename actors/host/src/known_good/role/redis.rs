@@ -28,10 +28,14 @@ pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
 }
 
 async fn query(facts: &Facts) -> Result<DataRole, Error> {
-    let found = facts.clients.redis(facts.target());
+    let found = facts.resources.clients.redis(facts.target());
     let found =
         found.ok_or_else(|| Error::Connect(Refusal::Unknown, "its address is unknown".into()))?;
-    let mut connection = facts.clients.connect_to_redis(&found.server).await?;
+    let mut connection = facts
+        .resources
+        .clients
+        .connect_to_redis(&found.server)
+        .await?;
     let mut role = of_info(&connection.info().await.map_err(|e| classify(&e))?);
     if !role.persists {
         // If `CONFIG` is disabled, the server is assumed to save, as it does by default.

@@ -37,12 +37,12 @@ impl Host {
             profiles,
             is_sample: false,
         };
-        let mut target = self.target();
-        target.settings.insert("name".into(), "shop".into());
-        let mut clients = crate::Clients::default();
-        clients.known_good = self.store.clone();
-        let facts = Facts::new(target, Arc::new(clients));
-        let found = Box::pin(self.profiler(1).compare(&facts, peers))
+        let subject = Subject {
+            target: self.target(),
+            latest: self.store.latest(&shop()).unwrap().map(|old| (shop(), old)),
+            ..Subject::default()
+        };
+        let found = Box::pin(self.profiler(1).compare(self.store.clone(), subject, peers))
             .await
             .unwrap();
         let (root, name) = (self.path(""), layout::name(self.directory.path()));

@@ -1,7 +1,7 @@
 //! The recorder with a real process that has no unit.
 
 use super::*;
-use crate::Clients;
+use crate::facts::Resources;
 use std::process::Stdio;
 use tokio::process::{Child, Command};
 
@@ -41,10 +41,11 @@ async fn an_edit_is_pending_then_unverified_then_good() {
     target
         .settings
         .insert("pid_file".into(), json!(host.path("shop.pid")));
-    let mut clients = Clients::default();
-    clients.known_good = host.store.clone();
-    let clients = Arc::new(clients);
-    let facts = move || Facts::new(target.clone(), Arc::clone(&clients));
+    let resources = Arc::new(Resources {
+        known_good: host.store.clone(),
+        ..Resources::default()
+    });
+    let facts = move || Facts::new(target.clone(), Arc::clone(&resources));
     let mut recorder = Recorder::new(shop(), Duration::ZERO, facts.clone());
     record_until(&mut recorder, || host.latest().process.is_some()).await;
     assert!(host.latest().links.contains_key(&host.path("current")));
