@@ -59,6 +59,14 @@ def outages(checks: Sequence[Check]) -> list[Outage]:
     return [one for one in found if one.last_failure - one.began >= MIN_OUTAGE_PERIOD]
 
 
+def since_last_success(checks: Sequence[Check], fault: float | None) -> Sequence[Check]:
+    """Omits the requests to the healthy host, so that a stray failure does not extend the outage."""
+    last = max((at for at, passed, *_ in checks if passed and at < (fault or 0)), default=0)
+    if outages([check for check in checks if check[0] < last]):
+        raise RuntimeError("cannot record: the client had an outage before the fault")
+    return [check for check in checks if check[0] >= last]
+
+
 def milliseconds(seconds: float | None) -> int | None:
     return None if seconds is None else round(seconds * 1000)
 
@@ -142,7 +150,8 @@ class Recorder:
         """Writes a recording, with the observations and incidents that `owns` selects."""
         lines = [line for line in self.lines if owns(json.loads(line))]
         alarms = [(at, row) for at, row in self.alarms.values() if owns(row)]
-        header = {"case": case} | score(outages(checks), fault, [at for at, _ in alarms])
+        found = outages(since_last_success(checks, fault))
+        header = {"case": case} | score(found, fault, [at for at, _ in alarms])
         header["binary"] = describe(self.binary)
 
         print(json.dumps(header), f"and {len(lines)} observations", file=sys.stderr)
