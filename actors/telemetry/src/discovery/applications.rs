@@ -128,7 +128,7 @@ impl Application {
             Some(known) if fixed.iter().any(|own| client_address([own]) == Some(known)) => {
                 Some(known)
             }
-            Some(known) => followed(known, &self.listens, &fixed, has_clients).or_else(|| {
+            Some(known) => followed(&self.listens, &fixed, has_clients).or_else(|| {
                 (seen.listens, seen.is_http) = (std::mem::take(&mut self.listens), self.is_http);
                 Some(known)
             }),
@@ -150,19 +150,14 @@ impl Application {
     }
 }
 
-/// Returns the address that has taken the place of one that a service no longer listens on: a new one
-/// or, if there is none, one on another port. It must have clients.
+/// Returns the address that has taken the place of a lost one. It must be new and have clients: a port
+/// that was open all along, such as one for control, serves another purpose.
 pub(super) fn followed(
-    lost: SocketAddr,
     before: &BTreeSet<SocketAddr>,
     now: &BTreeSet<SocketAddr>,
     has_clients: impl Fn(SocketAddr) -> bool,
 ) -> Option<SocketAddr> {
-    let mut candidates = now - before;
-    if candidates.is_empty() && now.iter().all(|address| address.port() != lost.port()) {
-        candidates.clone_from(now);
-    }
-    client_address(candidates.iter().filter(|address| has_clients(**address)))
+    client_address(now.difference(before).filter(|new| has_clients(**new)))
 }
 
 /// Returns whether a listener has clients now.
@@ -175,12 +170,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checked_port_moves_only_with_its_clients() {
+    fn the_checked_port_moves_only_to_a_new_one_with_clients() {
         let mut known = Application::default();
         for (ports, used, checked) in [
             (&[41234][..], 0, None),
             (&[8000, 9000], 0, Some(8000)),
             (&[9000], 0, Some(8000)),
+            (&[9000], 9000, Some(8000)),
             (&[8100, 9000], 9000, Some(8000)),
             (&[8100, 9000], 8100, Some(8100)),
             (&[5005, 8100], 5005, Some(8100)),

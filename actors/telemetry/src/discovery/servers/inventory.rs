@@ -158,8 +158,8 @@ impl Known {
         let is_lost = |known: &SocketAddr| {
             server.sockets.is_empty() && server.listens.iter().all(|own| own.port() != known.port())
         };
-        if let Some(lost) = self.server.address().filter(is_lost)
-            && followed(lost, &self.server.listens, &server.listens, has_clients).is_none()
+        if self.server.address().as_ref().is_some_and(is_lost)
+            && followed(&self.server.listens, &server.listens, has_clients).is_none()
         {
             server.listens = std::mem::take(&mut self.server.listens);
         }
