@@ -74,6 +74,18 @@ pub fn is_transient(unit: &str) -> bool {
     Path::new(TRANSIENT_UNITS).join(unit).exists()
 }
 
+/// Returns the name of the service that a unit without its type stands for. A service's name cannot
+/// hold the escapes of systemd.unit(5), so `\x2d` becomes a hyphen and any other an underscore.
+pub fn service_name(stem: &str) -> String {
+    let mut parts = stem.split("\\x");
+    let mut name = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        name.push(if part.starts_with("2d") { '-' } else { '_' });
+        name.push_str(part.get(2..).unwrap_or_default());
+    }
+    name
+}
+
 /// Like [`Systemd::show`], for code that is not async. A name may be a pattern.
 pub fn show_blocking(units: &[String], properties: &str) -> Result<Vec<Properties>, ReadError> {
     let runner = Runner::isolated().timeout(SHOW_TIMEOUT);

@@ -21,6 +21,9 @@ const CHECK_TIMEOUT: &str = "4s";
 pub struct Application {
     /// Its unit, or for a program the name of its service.
     pub unit: String,
+    /// The name of its service, if that of its unit has escapes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unescaped: Option<String>,
     /// Its manager, if it is a program.
     pub program: Option<Program>,
     /// Whether it was never seen to listen.
@@ -72,6 +75,11 @@ pub struct Program {
 impl Application {
     /// Returns the name of its service, which is also that of its failed unit's incidents.
     pub fn name(&self) -> &str {
+        self.unescaped.as_deref().unwrap_or(self.stem())
+    }
+
+    /// Returns its unit without the type.
+    pub fn stem(&self) -> &str {
         let service = self.unit.strip_suffix(".service");
         service
             .or(self.unit.strip_suffix(".socket"))

@@ -68,7 +68,7 @@ impl Config {
                 let mut both = unit.zip(server.unit.as_deref().map(stem)).into_iter();
                 both.any(|(own, other)| own != other && !other.starts_with(&format!("{own}@")))
             }
-            Found::Application(application) => unit.is_some_and(|own| own != application.name()),
+            Found::Application(application) => unit.is_some_and(|own| own != application.stem()),
         };
         !is_other && self.is_same(service, found)
     }
@@ -93,7 +93,7 @@ impl Config {
         };
         let facts = self.services.get(proxy.as_str());
         let upstream = facts.and_then(|facts| text(facts, "upstream_unit"));
-        upstream.is_some_and(|unit| unit == application.unit || unit == application.name())
+        upstream.is_some_and(|unit| unit == application.unit || unit == application.stem())
     }
 
     fn is_same_server(&self, service: &ServiceName, facts: &Facts, server: &Server) -> bool {
@@ -187,7 +187,7 @@ impl Config {
             .is_some_and(|(own, words)| words.iter().any(|word| *word == own.program));
         restarts_it
             || service.as_str() == found.name()
-            || unit.map(stem) == Some(found.name())
+            || unit.map(stem) == Some(found.stem())
             || is_reached
             || unit.is_none() && is_described
     }

@@ -148,7 +148,8 @@ impl Listeners {
 
 /// Returns whether a unit's name allows it to become a service.
 fn may_be_watched(unit: &str) -> bool {
-    let is_valid = |name: &str| ServiceName::new(name).is_ok() && !name.ends_with('@');
+    let is_valid =
+        |name: &str| ServiceName::new(systemd::service_name(name)).is_ok() && !name.ends_with('@');
     let name = unit.strip_suffix(".service");
     let name = name.or(unit.strip_suffix(".socket"));
     roles::is_ssh_unit(unit)
@@ -178,6 +179,8 @@ impl Candidate {
             may_exit: unit.get("Restart") == "no",
             ..Application::default()
         };
+        let name = systemd::service_name(declared.stem());
+        declared.unescaped = (name != declared.stem()).then_some(name);
         for socket in sockets.iter().filter(|socket| socket.unit() == unit.id()) {
             declared.is_socket_activated = true;
             declared.is_enabled |= socket.is_enabled;
@@ -319,6 +322,7 @@ mod tests {
         for (unit, directory, property, expected) in [
             ("shop", "/etc", "Type=notify", true),
             ("shop@2", "/usr/lib", "TriggeredBy=shop@2.socket", true),
+            (r"shop@eu\x2dwest", "/etc", "", true),
             ("user-api", "/etc", "DefaultDependencies=no", true),
             ("docker-registry", "/lib", "", true),
             ("shop", "/run", "Transient=yes", false),

@@ -235,7 +235,7 @@ impl Units {
                 let history = self.histories.entry(unit.id.clone()).or_default();
                 history.update(&mut unit, counts);
             }
-            let own = ServiceName::new(own_name(&unit)).ok();
+            let own = ServiceName::new(hale_host::systemd::service_name(own_name(&unit))).ok();
             let activated = unit.activates.as_deref().and_then(|id| self.service_of(id));
             let service = self.service_of(&unit.id).or(activated);
             // A service's checks do not show whether its timer or path unit will start it again.
