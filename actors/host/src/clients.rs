@@ -208,11 +208,8 @@ pub(crate) fn is_server(target: &Target, product: &str) -> bool {
     if checks.is_some_and(|checks| checks[0]["passive"] == true) {
         return false;
     }
-    let names = ["software", "unit", "name"].map(|key| target.text(key));
-    let name = names
-        .into_iter()
-        .flatten()
-        .find_map(products::name_of_service);
+    let names = ["unit", "name"].map(|key| target.text(key));
+    let name = products::identify(target.text("software"), names.into_iter().flatten());
     name.filter(|name| !["pgbouncer", "proxysql"].contains(name))
         .and_then(products::of_service)
         .is_some_and(|found| found.name() == product)

@@ -15,6 +15,9 @@ pub const MYSQL_PORT: u16 = 3306;
 /// Default port of Redis.
 pub const REDIS_PORT: u16 = 6379;
 
+/// The `software` of a service that is none of the known products, whatever its name suggests.
+pub const OTHER: &str = "other";
+
 /// All known products. A name of several words is written with spaces.
 ///
 /// The names, the ports and the order of the rows are inputs to ranking: changing them changes
@@ -48,6 +51,7 @@ pub const PRODUCTS: &[Entry] = &[
     .no_tcp_check(),
     product(&["redis", "valkey", "keydb", "sentinel", "jedis", "ioredis"])
         .ports(&[(REDIS_PORT, "redis")])
+        .daemons(&[("redis-check-rdb", "redis"), ("valkey-check-rdb", "valkey")])
         .protocol(Protocol::Redis, &["redis", "valkey"])
         .works_in_data_dir(&["redis"]),
     product(&["memcached", "memcache", "dalli"])
@@ -134,7 +138,7 @@ pub const PRODUCTS: &[Entry] = &[
     product(&["consul"]).ports(&[(8500, "consul")]),
     product(&["nomad"]),
     product(&["jenkins"]),
-    product(&["gitlab"]),
+    product(&["gitlab"]).daemons(&[("gitlab-runner", "gitlab")]),
     product(&["github"]),
     product(&["postfix"]),
     product(&["exim"]),
@@ -387,6 +391,55 @@ pub fn of_service(service: &str) -> Option<Product> {
 /// Returns the alias that [`of_service`] matches: `mariadb` for `mariadb@shop.service`.
 pub fn name_of_service(service: &str) -> Option<&'static str> {
     lookup_service(service).map(|(name, _)| name)
+}
+
+/// Returns the software of a service. Its names count only if it has no `software`, as one that the
+/// team has configured or that is on another host may not.
+pub fn identify<'a>(
+    software: Option<&str>,
+    names: impl IntoIterator<Item = &'a str>,
+) -> Option<&'static str> {
+    // Debian appends the major version to some names, as in `apache2`.
+    let of = |name: &str| {
+        name_of_service(name).or_else(|| name_of_service(name.trim_end_matches(char::is_numeric)))
+    };
+    match software {
+        Some(software) => of(software),
+        None => names.into_iter().find_map(of),
+    }
+}
+
+/// Returns the software that a whole name denotes, apart from a version and the usual endings of a
+/// daemon: `redis-server` and `varnishd` do, and `mongo-express` does not.
+pub fn name_of_daemon(program: &str) -> Option<&'static str> {
+    let mut daemons = PRODUCTS.iter().flat_map(|entry| entry.daemons);
+    if let Some((_, software)) = daemons.find(|(daemon, _)| *daemon == program) {
+        return Some(software);
+    }
+
+    let name = normalize(program);
+    let exact = |name: &str| lookup(name).or_else(|| lookup(name.strip_suffix('d')?));
+    let words = name
+        .split(' ')
+        .map(|w| w.trim_end_matches(char::is_numeric));
+    let words = Vec::from_iter(words.filter(|word| !["", "server"].contains(word)));
+    let is_known = |word: &&str| exact(word).is_some();
+    let found = exact(&name).or_else(|| exact(&words.join(" ")));
+
+    // `prometheus-alertmanager` has only the names of products.
+    let of_several = || name_of_service(program).filter(|_| words.iter().all(is_known));
+    found.map(|(name, _)| name).or_else(of_several)
+}
+
+/// Returns whether a command line runs a product. On Java, Erlang or Python, only a path or a class
+/// among the arguments shows that. A URL names a server that the program uses.
+pub fn is_run_by(product: Product, command: &str) -> bool {
+    let arguments = command
+        .split([' ', '\0'])
+        .filter(|word| !word.contains("://"));
+    let parts = arguments.flat_map(|word| word.split(['/', '.', ':', '=']));
+    let mut named = parts.filter_map(name_of_daemon).filter_map(of_service);
+    named.any(|other| other == product)
 }
 
 /// Words that mark a program which only works with a product, as in `redis-dashboard`.

@@ -61,7 +61,11 @@ impl Config {
         for section in sections {
             let found = toml::from_str::<Self>(&to_toml(section));
             let found = found.map_err(|e| invalid("telemetry.discover", e.message()))?;
-            for (name, settings) in found.services {
+            for (name, mut settings) in found.services {
+                // A team that has given a section the very name of a product may mean that product.
+                if self.services.contains_key(&name) && products::name_of_daemon(&name).is_some() {
+                    settings.retain(|key, value| key != "software" || value != products::OTHER);
+                }
                 self.forget_guessed_software(&name);
                 let own = self.services.entry(name).or_default();
                 for (key, value) in settings {

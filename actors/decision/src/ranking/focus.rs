@@ -6,6 +6,7 @@ use crate::catalogue::Entry;
 use crate::incident::describe;
 use crate::text::products::Products;
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
+use hale_model::products::OTHER;
 use hale_model::{Event, EventSource, Incident, Level, ServiceName, products};
 use std::collections::BTreeMap;
 
@@ -35,8 +36,10 @@ pub(crate) fn query(
     query.events.extend(by_product);
 
     let unknown = incident.service.as_ref();
-    if let Some(name) = unknown.filter(|name| !is_known(name.as_str(), entries)) {
-        let neutral = software.get(name).map_or(NEUTRAL_NAME, String::as_str);
+    let is_namesake = |name: &ServiceName| software.get(name).is_some_and(|own| own == OTHER);
+    if let Some(name) = unknown.filter(|n| is_namesake(n) || !is_known(n.as_str(), entries)) {
+        let product = software.get(name).filter(|_| !is_namesake(name));
+        let neutral = product.map_or(NEUTRAL_NAME, String::as_str);
 
         // Only its name says what a job is for.
         if !is_job(incident) {

@@ -89,11 +89,7 @@ impl<'a> Owner<'a> {
 
     /// Returns whether a playbook lists the service, or the product that it runs.
     pub(super) fn is_listed_by(self, playbook: &Playbook) -> bool {
-        let names = [self.setting("software"), self.setting("unit")];
-        let product = names
-            .into_iter()
-            .flatten()
-            .find_map(products::name_of_service);
+        let product = products::identify(self.setting("software"), self.setting("unit"));
         let is_product = |listed: &String| {
             product
                 .and_then(products::of_service)

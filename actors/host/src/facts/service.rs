@@ -85,12 +85,8 @@ pub(crate) fn identify(target: &Target) -> Service {
     let unit = unit.and_then(|stem| stem.split('@').next());
     let given = [target.text("software"), unit, target.text("name")];
     let given = given.into_iter().flatten();
-    // Debian appends the major version to some names, as in `apache2`.
-    let unversioned =
-        |name: &str| products::name_of_service(name.trim_end_matches(char::is_numeric));
-    let software = given
-        .clone()
-        .find_map(|n| products::name_of_service(n).or_else(|| unversioned(n)));
+    let names = unit.into_iter().chain(target.text("name"));
+    let software = products::identify(target.text("software"), names);
     let product = software.and_then(Product::by_name);
     let family = product.map(Product::name);
     let mut names: Vec<String> = given
@@ -136,5 +132,7 @@ mod tests {
             "redis"
         );
         assert_eq!(of(json!({"name": "redis-exporter"})).product, "");
+        let namesake = json!({"name": "mongo-express", "software": products::OTHER});
+        assert_eq!(of(namesake).product, "");
     }
 }

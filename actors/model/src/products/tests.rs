@@ -54,3 +54,32 @@ fn a_fact_about_one_member_does_not_apply_to_its_family() {
     assert_eq!(name_of_program("mariadbd"), Some("mariadb"));
     assert_eq!(default_config_file("nginx", "nginx@shop.service"), None);
 }
+
+#[test]
+fn a_program_that_is_only_named_after_a_product_does_not_run_it() {
+    for (name, command, expected) in [
+        ("mongo-express", "node /opt/mongo-express/app.js", false),
+        (
+            "mongo-express",
+            "/usr/bin/mongo-express -U mongodb://db",
+            false,
+        ),
+        ("redis-commander", "/usr/local/bin/redis-commander", false),
+        ("mongod", "/usr/bin/mongod --config /etc/mongod.conf", true),
+        ("apache2", "/usr/sbin/apache2 -k start", true),
+        ("varnish", "/usr/sbin/varnishd -F", true),
+        ("tomcat10", "/usr/lib/jvm/default-java/bin/java -cp x", true),
+        (
+            "kafka",
+            "java -cp libs/* kafka.Kafka server.properties",
+            true,
+        ),
+        ("rabbitmq-server", "beam.smp -home /var/lib/rabbitmq", true),
+        ("alertmanager", "/usr/bin/prometheus-alertmanager", true),
+        ("ssh", "sshd: /usr/sbin/sshd -D [listener]", true),
+    ] {
+        let product = identify(None, [name]).and_then(of_service).unwrap();
+        assert_eq!(is_run_by(product, command), expected, "{command}");
+    }
+    assert_eq!(identify(Some(OTHER), ["mongo-express"]), None);
+}

@@ -30,6 +30,8 @@ pub struct Application {
     pub is_worker: bool,
     /// Whether nothing restarts it, so that it may be meant to end.
     pub may_exit: bool,
+    /// Whether its name suggests a product that none of its processes runs.
+    pub is_namesake: bool,
     /// Whether its lowest port speaks plain HTTP.
     pub is_http: bool,
     /// The unit's file.
@@ -102,7 +104,7 @@ impl Application {
         let mut telemetry = json!({});
         if let Some(address) = self.address {
             // A server with a known handshake reports more to a client than the kernel shows.
-            let protocol = products::name_of_program(&self.process).and_then(products::protocol);
+            let protocol = products::name_of_daemon(&self.process).and_then(products::protocol);
             let mut check = json!({ "service": name, "tcp": address });
             // A connection would start a service that waits for its first client.
             if protocol.is_none() || self.is_socket_activated {
@@ -122,6 +124,9 @@ impl Application {
             .program
             .as_ref()
             .map_or_else(|| json!({ "unit": self.unit }), |program| json!(program));
+        if self.is_namesake {
+            settings["software"] = products::OTHER.into();
+        }
         if self.is_worker && self.may_exit {
             settings["may_exit"] = true.into();
         }
@@ -153,6 +158,7 @@ impl Application {
         // A service that waits for its activation has no process.
         if seen.process.is_empty() {
             seen.process = std::mem::take(&mut self.process);
+            seen.is_namesake = self.is_namesake;
         }
         *self = seen;
     }

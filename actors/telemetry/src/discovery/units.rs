@@ -123,7 +123,7 @@ fn is_dedicated(unit: &RunningUnit) -> bool {
 
 /// Returns the software of an executable. A JVM can run anything, so it identifies nothing.
 fn software_of_program(program: &str) -> Option<&'static str> {
-    products::name_of_program(program).filter(|name| *name != "java")
+    products::name_of_daemon(program).filter(|name| *name != "java")
 }
 
 #[cfg(test)]

@@ -243,6 +243,20 @@ pub(super) fn has_lasted(processes: &[proc::Process]) -> bool {
         .is_some_and(|main| main.elapsed() >= MIN_WORKER_AGE)
 }
 
+/// Returns whether a name suggests a product that none of these processes runs.
+fn is_namesake(name: &str, processes: &[proc::Process]) -> bool {
+    let suggested = products::identify(None, [name]).and_then(products::of_service);
+    let Some(product) = suggested.filter(|_| !processes.is_empty()) else {
+        return false;
+    };
+    !processes.iter().take(MAX_PROCESSES).any(|process| {
+        let process = proc::of(process.pid);
+        let program = process.exe().unwrap_or_default();
+        let arguments = process.cmdline().unwrap_or_default();
+        products::is_run_by(product, &format!("{} {arguments}", program.display()))
+    })
+}
+
 /// Returns whether a server's lowest port speaks plain HTTP.
 fn is_http(server: &Application) -> bool {
     let command = proc::of(server.pid).cmdline().unwrap_or_default();
@@ -299,6 +313,7 @@ impl Tables {
         Some(Application {
             is_worker: !listens,
             is_http: is_http(&found),
+            is_namesake: is_namesake(found.stem(), processes),
             ..found
         })
     }
