@@ -210,6 +210,7 @@ impl Status {
         use container::State::{Created, Exited, Paused, Restarting, Running, Stopping};
         let state = match container.state {
             Running => State::Running,
+            _ if container.has_failed_start => State::Down,
             _ if container.is_crash_looping => State::Looping,
             Restarting => State::Starting,
             Exited if container.is_job => State::Finished,

@@ -143,6 +143,9 @@ pub struct Container {
     /// Why the engine failed to start it.
     #[serde(skip)]
     pub error: Option<String>,
+    /// Whether it is down because its latest start has failed in the engine.
+    #[serde(skip)]
+    pub has_failed_start: bool,
     /// The file to which Docker's `json-file` driver writes.
     #[serde(skip)]
     pub json_log: Option<PathBuf>,
@@ -229,7 +232,7 @@ impl Container {
             started_at: time("StartedAt").unwrap_or_default(),
             finished_at: time("FinishedAt").unwrap_or_default(),
             exit_status: state["ExitCode"].as_i64().unwrap_or(0),
-            error: text(&state["Error"]).map(excerpt),
+            error: text(&state["Error"]).map(without_ids),
             restart_policy: text(&policy["Name"]).unwrap_or("no").to_owned(),
             restarts: inspected["RestartCount"].as_u64().unwrap_or(0),
             is_job: is_one_off || inspected["HostConfig"]["AutoRemove"] == true,
@@ -252,7 +255,12 @@ impl Container {
             has_terminal: config["Tty"] == true,
             ..Self::default()
         };
+        // Docker keeps the record of an earlier stop. Podman also stores the errors of other commands.
+        let is_down = container.state == State::Created
+            || container.state == State::Exited && engine == Engine::Docker;
+        container.has_failed_start = is_down && container.error.is_some();
         match container.state {
+            _ if container.has_failed_start => {}
             State::Running => {
                 container.may_be_stopped = engine == Engine::Docker && is_requested == Some(true);
                 container.read_health(state, &config["Healthcheck"], now);
@@ -372,6 +380,7 @@ impl Container {
     pub fn withdrawal(&self) -> Option<&'static str> {
         let is_clean = matches!(self.exit_status, 0 | TERMINATED) && !self.was_oom_killed;
         match self.state {
+            _ if self.has_failed_start => None,
             State::Paused => Some("is paused"),
             State::Created => Some("was never started"),
             State::Stopping => Some("is being stopped"),
@@ -403,6 +412,16 @@ impl State {
 /// Returns a string that is not empty.
 pub(super) fn text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.is_empty())
+}
+
+/// Returns the excerpt of an engine's error. The IDs in it would crowd out its end, which has the cause.
+fn without_ids(error: &str) -> String {
+    let is_id = |word: &&str| {
+        let bare = word.trim_matches(['(', ')', ':']);
+        bare.len() >= SHORT_ID_BYTES && bare.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    let words = error.split_whitespace().filter(|word| !is_id(word));
+    excerpt(&Vec::from_iter(words).join(" "))
 }
 
 fn excerpt(text: &str) -> String {

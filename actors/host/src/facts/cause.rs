@@ -252,6 +252,11 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     let telling_line = target.text("name").and_then(served::telling_line);
     let is_failing = health.as_ref().is_some_and(|health| !health.is_up);
     log::include(&mut lines, telling_line.filter(|_| is_failing), now);
+    let container = super::container::in_place_of_unit(facts).await.cloned();
+    let taken_port = match container.clone().filter(|own| own.has_failed_start) {
+        Some(own) => blocking(move || containers::taken_port(&own)).await?,
+        None => None,
+    };
     Ok(Evidence {
         is_check_unproven: health.as_ref().is_some_and(|health| {
             health.check != super::health::CLIENTS && is_unproven(facts, &health.address)
@@ -259,7 +264,8 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         snapshot,
         opened_at: log::opened_at(target),
         unit,
-        container: super::container::in_place_of_unit(facts).await.cloned(),
+        container,
+        taken_port,
         program: program(target).await,
         absence: crate::boot::absence(target),
         reports_restart_loop: reports(target, "container_failed", Some("restart_loop")),

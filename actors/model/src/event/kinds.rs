@@ -152,7 +152,7 @@ kinds! {
         fields: [
             field("container", Text),
             field("engine", OneOf(&["docker", "podman"])),
-            field("cause", OneOf(&["exited", "oom_killed", "restart_loop", "unhealthy", "stopped"])),
+            field("cause", OneOf(&["exited", "oom_killed", "restart_loop", "unhealthy", "stopped", "start_failed"])),
             optional("exit_status", Integer),
         ],
         samples: [

@@ -4,6 +4,8 @@ use super::classify::{full_disk, outside_cause};
 use super::evidence::Evidence;
 use super::{Cause, Kind};
 use crate::container::{Container, Health, State};
+use crate::facts::port::Port;
+use std::net::SocketAddr;
 
 /// Exit statuses above this one report a signal.
 const SIGNALED: i64 = 128;
@@ -25,6 +27,7 @@ pub(super) fn classify(container: &Container, evidence: &Evidence) -> Option<Cau
         _ if is_looping => evidence
             .logged(|_| true)
             .unwrap_or_else(|| failing_start(evidence)),
+        _ if container.has_failed_start => of_exit(container, evidence),
         (State::Exited, _) => of_exit(container, evidence),
         (State::Restarting, _) => starting("its restart policy starts it again"),
         (_, Health::Starting) => starting("its health check has not passed yet"),
@@ -42,7 +45,15 @@ pub(super) fn classify(container: &Container, evidence: &Evidence) -> Option<Cau
 fn of_exit(container: &Container, evidence: &Evidence) -> Cause {
     if let Some(error) = &container.error {
         let detail = format!("{} failed to start it: {error}", container.engine);
-        return Cause::suspected(Kind::Unknown).because(detail);
+        return match &evidence.taken_port {
+            Some((port, holder)) => Cause {
+                port: Some(*port),
+                evidence: Some(detail),
+                ..Cause::measured(Kind::PortInUse)
+                    .because(format!("{holder} listens on port {port}"))
+            },
+            None => Cause::suspected(Kind::Unknown).because(detail),
+        };
     }
     // The last lines explain only an error exit or an abort. Otherwise they are a coincidence.
     let status = container.exit_status;
@@ -60,6 +71,25 @@ fn of_exit(container: &Container, evidence: &Evidence) -> Cause {
         },
         false => crashed.because(format!("signal {}", status - SIGNALED)),
     }
+}
+
+/// Returns a port of a container that has failed to start, and what listens there instead. This blocks.
+pub(super) fn taken_port(container: &Container) -> Option<(u16, String)> {
+    let holder =
+        |address: &SocketAddr| Some((address.port(), Port::of(address.port(), &[]).ok()?.holder?));
+    let (port, holder) = container.published.iter().find_map(holder)?;
+
+    // The engine holds the ports of its other containers.
+    let mut others = container.engine.running().unwrap_or_default().into_iter();
+    let name = match (
+        others.find(|other| other.ports.contains(&port)),
+        holder.unit,
+    ) {
+        (Some(other), _) => format!("the container {}", other.name),
+        (None, Some(unit)) => format!("{} (process {}, {unit})", holder.name, holder.pid),
+        (None, None) => format!("{} (process {})", holder.name, holder.pid),
+    };
+    Some((port, name))
 }
 
 fn failing_start(evidence: &Evidence) -> Cause {

@@ -39,6 +39,8 @@ pub(super) struct Evidence {
     pub(super) container: Option<crate::container::Container>,
     /// Its state under Supervisor or pm2.
     pub(super) program: Option<Result<crate::manager::State, crate::ReadError>>,
+    /// A port of its container that something else holds, and the name of that.
+    pub(super) taken_port: Option<(u16, String)>,
     /// Why it has not started since a reboot, if it ran before.
     pub(super) absence: Option<String>,
     /// Whether the incident reports that the container keeps crashing.

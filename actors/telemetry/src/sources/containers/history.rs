@@ -13,6 +13,7 @@ const EXIT_DELAY: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     Exited,
+    StartFailed,
     OomKilled,
     RestartLoop,
     Unhealthy,
@@ -26,6 +27,8 @@ pub(super) struct History {
     restarts_when_stable: Option<u64>,
     /// The last exit status that was seen. The engine resets it at each start.
     exit_status: Option<i64>,
+    /// Since when it has been seen to fail to start. The engine does not record that time.
+    start_failed_at: Option<Timestamp>,
 }
 
 impl History {
@@ -37,9 +40,15 @@ impl History {
         now: Timestamp,
     ) -> Option<Fault> {
         let is_looping = self.is_looping(container);
+        let failed_at = self.start_failed_at.unwrap_or(now);
+        self.start_failed_at = container.has_failed_start.then_some(failed_at);
+
         match container.state {
             // An owner replaces its containers, and a job is meant to end.
-            State::Exited if container.owner.is_some() || container.is_job => None,
+            State::Exited | State::Created if container.owner.is_some() || container.is_job => None,
+            _ if container.has_failed_start => {
+                (now.since(failed_at) >= EXIT_DELAY).then_some(Fault::StartFailed)
+            }
             State::Exited if now.since(container.finished_at) < EXIT_DELAY => None,
             State::Exited if container.was_stopped => keep_running.then_some(Fault::Stopped),
             State::Paused => keep_running.then_some(Fault::Stopped),
@@ -81,6 +90,10 @@ impl Fault {
         let (engine, name, status) = (container.engine, &of.container.name, container.exit_status);
         let (cause, text) = match self {
             Self::Exited => ("exited", format!("has exited with status {status}")),
+            Self::StartFailed => {
+                let error = container.error.as_deref().unwrap_or_default();
+                ("start_failed", format!("has failed to start: {error}"))
+            }
             Self::OomKilled => ("oom_killed", "ran out of memory".to_owned()),
             Self::RestartLoop => ("restart_loop", "keeps crashing".to_owned()),
             Self::Unhealthy => (
@@ -137,6 +150,22 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_start_is_a_fault_unless_another_attempt_soon_succeeds() {
+        let failed = Container {
+            has_failed_start: true,
+            ..container(State::Created, 0, 128)
+        };
+        let mut history = History::default();
+        let mut poll = |container: &Container, second| {
+            history.update(container, false, Timestamp::from_secs(second))
+        };
+        assert_eq!(poll(&failed, 0), None);
+        assert_eq!(poll(&container(State::Running, 0, 0), 3), None);
+        assert_eq!(poll(&failed, 6), None);
+        assert_eq!(poll(&failed, 11), Some(Fault::StartFailed));
+    }
+
+    #[test]
     fn a_restart_policy_is_left_to_work_until_the_container_keeps_failing() {
         let mut history = History::default();
         let mut poll = |container: Container| history.update(&container, false, NOW);
@@ -169,8 +198,15 @@ mod tests {
             },
             keep_running: false,
         };
-        use Fault::{Exited, OomKilled, RestartLoop, Stopped, Unhealthy};
-        for fault in [Exited, OomKilled, RestartLoop, Stopped, Unhealthy] {
+        use Fault::{Exited, OomKilled, RestartLoop, StartFailed, Stopped, Unhealthy};
+        for fault in [
+            Exited,
+            StartFailed,
+            OomKilled,
+            RestartLoop,
+            Stopped,
+            Unhealthy,
+        ] {
             let event = fault.event(NOW, &config, &container(State::Exited, 0, 137));
             assert_eq!(event.check_against_kind(), Ok(()));
         }
