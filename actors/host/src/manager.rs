@@ -214,6 +214,7 @@ impl Status {
             _ if container.is_crash_looping => State::Looping,
             Restarting => State::Starting,
             Exited if container.is_job => State::Finished,
+            Exited if container.has_finished() && !container.was_stopped => State::Finished,
             Exited if !container.was_stopped => State::Down,
             Created | Exited | Paused | Stopping => State::Stopped,
         };

@@ -130,6 +130,7 @@ impl DeclaredSensors {
             service: service.clone(),
             container: Reference { engine, name },
             keep_running: facts.get("keep_running") == Some(&Value::Bool(true)),
+            may_exit: facts.get("may_exit") == Some(&Value::Bool(true)),
         });
         let manager = facts
             .get("manager")

@@ -37,6 +37,14 @@ impl Member {
         })
     }
 
+    /// Returns whether a container with these labels waits for it to exit with status 0.
+    pub(super) fn is_awaited_by(&self, labels: &Value) -> bool {
+        let condition = format!("{}:service_completed_successfully", self.service);
+        let items = text(&labels["com.docker.compose.depends_on"]).unwrap_or_default();
+        labels["com.docker.compose.project"] == self.project
+            && items.split(',').any(|item| item.starts_with(&condition))
+    }
+
     /// Returns whether it declares that it needs another.
     pub(crate) fn needs(&self, other: &Self) -> bool {
         self.project == other.project && self.depends_on.contains(&other.service)

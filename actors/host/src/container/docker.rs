@@ -2,7 +2,9 @@
 //! for any other connection, even for one that arrives while it shuts down.
 
 use super::state::{network_of, orchestrator, text};
-use super::{Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, Reference, State, not_found, now};
+use super::{
+    Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, Member, Reference, State, not_found, now,
+};
 use crate::proc::{self, net};
 use crate::{Optional, ReadError, blocking, files, path};
 use hale_model::sync::lock;
@@ -130,12 +132,28 @@ pub(super) async fn inspect(name: &str) -> Result<Container, ReadError> {
         None => None,
     };
     let container = Container::parse(Engine::Docker, &inspected, is_requested, now());
-    let container = container
+    let mut container = container
         .ok_or_else(|| ReadError::malformed("Docker's response", "it has no container"))?;
+    if let Some(member) = container.compose.as_ref().filter(|_| !container.is_server) {
+        container.is_job |= Box::pin(is_awaited(member)).await?;
+    }
     match container.is_named(name) {
         true => Ok(container),
         false => Err(not_found(name)),
     }
+}
+
+/// Returns whether another service of a project starts only after this one has ended, as after a
+/// migration. Compose has created that one by then.
+async fn is_awaited(member: &Member) -> Result<bool, ReadError> {
+    let filter =
+        serde_json::json!({"label": [format!("com.docker.compose.project={}", member.project())]});
+    let filter = String::from_iter(url::form_urlencoded::byte_serialize(
+        filter.to_string().as_bytes(),
+    ));
+    let listed = json(&get(&format!("/containers/json?all=1&filters={filter}")).await?)?;
+    let mut listed = listed.as_array().into_iter().flatten();
+    Ok(listed.any(|other| member.is_awaited_by(&other["Labels"])))
 }
 
 /// Reads the flag by which the daemon implements `unless-stopped`. Its API lacks the flag, and it

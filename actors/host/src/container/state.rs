@@ -120,7 +120,7 @@ pub struct Container {
     pub crashed_on_start: bool,
     /// The time since its start; 0 if it is down.
     pub uptime_seconds: u64,
-    /// Whether it was created for one run, with `--rm` or by `compose run`.
+    /// Whether it was created for one run, with `--rm` or by `compose run`, or Compose awaits its end.
     pub is_job: bool,
     /// The orchestrator, pod or systemd unit that starts and stops it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -161,6 +161,9 @@ pub struct Container {
     /// Whether it shows that it is meant to keep running.
     #[serde(skip)]
     pub is_server: bool,
+    /// Whether it is a Compose service whose image declares a port. A job may share that image.
+    #[serde(skip)]
+    pub may_be_server: bool,
     /// The settings with which it was created.
     #[serde(skip)]
     pub definition: Definition,
@@ -278,8 +281,9 @@ impl Container {
             .is_some_and(|p| !p.is_empty());
         container.is_server = container.restarts_always()
             || !container.ports.is_empty()
-            || container.health == Health::Healthy
-            || exposes && text(&config["Labels"]["com.docker.compose.service"]).is_some();
+            || container.health == Health::Healthy;
+        container.may_be_server =
+            exposes && text(&config["Labels"]["com.docker.compose.service"]).is_some();
         Some(container)
     }
 
@@ -374,6 +378,11 @@ impl Container {
     /// Returns whether it runs and, if it has a health check, passes it.
     pub fn is_up(&self) -> bool {
         self.state == State::Running && matches!(self.health, Health::None | Health::Healthy)
+    }
+
+    /// Returns whether it has exited with status 0.
+    pub fn has_finished(&self) -> bool {
+        self.state == State::Exited && self.exit_status == 0 && !self.has_failed_start
     }
 
     /// Describes a state that an operator or a tool has requested, or may have.

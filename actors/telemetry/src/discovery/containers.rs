@@ -29,6 +29,8 @@ pub struct Known {
     pub ports: BTreeSet<u16>,
     /// The pattern of its log file.
     pub log: Option<String>,
+    /// Whether it was never seen to serve, so that it may be a job.
+    pub may_exit: bool,
     /// Since when it is down.
     pub missing_since: Option<Timestamp>,
 }
@@ -43,6 +45,7 @@ impl Known {
             engine: container.engine,
             ports: container.ports.clone(),
             log: directory.map(|directory| format!("{}/*-json.log", directory.display())),
+            may_exit: !container.is_server,
             missing_since: None,
         }
     }
@@ -50,12 +53,22 @@ impl Known {
     /// Returns the sections of a configuration file that watch it.
     pub fn sections(&self) -> Value {
         let service = self.service.as_str();
-        let settings = json!({ "container": self.name, "container_engine": self.engine });
+        let mut settings = json!({ "container": self.name, "container_engine": self.engine });
+        if self.may_exit {
+            settings["may_exit"] = true.into();
+        }
         let mut sections = json!({ "services": { service: settings } });
         if let Some(path) = &self.log {
             sections["telemetry"] = json!({ "logs": [{ "path": path, "service": service }] });
         }
         sections
+    }
+
+    fn refresh(&mut self, container: &Container) {
+        *self = Self {
+            may_exit: self.may_exit && !container.is_server,
+            ..Self::of(container, self.service.clone())
+        };
     }
 
     fn is(&self, container: &Container) -> bool {
@@ -95,7 +108,7 @@ impl Scanner {
         running.retain(|c| c.state != State::Exited && c.contains(proc::own()) != Ok(true));
         if running
             .iter()
-            .any(|c| c.is_server && known.iter().all(|k| !k.is(c)))
+            .any(|c| (c.is_server || c.may_be_server) && known.iter().all(|k| !k.is(c)))
         {
             let units = container::launched_by_units();
             for container in &mut running {
@@ -143,14 +156,16 @@ impl Scanner {
     }
 }
 
-/// Returns whether a container was removed or stopped on request, or its engine was stopped.
+/// Returns whether a container was removed, was stopped on request or has done its job, or its engine
+/// was stopped.
 fn is_withdrawn(known: &Known) -> bool {
     let reference = Reference {
         engine: Some(known.engine),
         name: known.name.clone(),
     };
     let found = reference.inspect_blocking().optional();
-    found.is_ok_and(|container| container.is_none_or(|c| c.was_stopped))
+    let is_done = |c: &Container| c.is_job || known.may_exit && c.has_finished();
+    found.is_ok_and(|container| container.is_none_or(|c| c.was_stopped || is_done(&c)))
 }
 
 /// Merges the running containers into the known ones, and returns why some are skipped.
@@ -163,7 +178,7 @@ fn update(
     known.retain_mut(|known| {
         match running.iter().find(|container| known.is(container)) {
             Some(container) if container.owner.is_some() || container.is_job => return false,
-            Some(container) => *known = Known::of(container, known.service.clone()),
+            Some(container) => known.refresh(container),
             None => known.missing_since = known.missing_since.or(Some(now)),
         }
         !is_taken(&known.service)
@@ -175,7 +190,7 @@ fn update(
             continue;
         } else if let Some(owner) = &container.owner {
             notes.push(format!("skipped the container {name}: {owner} manages it"));
-        } else if !container.is_server {
+        } else if !container.is_server && !container.may_be_server {
             let why = "it may be a job; configure it to have it watched";
             notes.push(format!("skipped the container {name}: {why}"));
         } else {

@@ -17,6 +17,8 @@ pub struct ContainerConfig {
     pub container: Reference,
     /// Whether a requested stop is a fault too.
     pub keep_running: bool,
+    /// Whether an exit with status 0 is no fault.
+    pub may_exit: bool,
 }
 
 pub(super) struct Definition;

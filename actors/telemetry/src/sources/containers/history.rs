@@ -197,6 +197,7 @@ mod tests {
                 name: "shop".into(),
             },
             keep_running: false,
+            may_exit: false,
         };
         use Fault::{Exited, OomKilled, RestartLoop, StartFailed, Stopped, Unhealthy};
         for fault in [

@@ -88,6 +88,7 @@ impl Containers {
             let Ok(container) = result else { continue };
             let history = self.histories.entry(service.clone()).or_default();
             let fault = history.update(container, watched.keep_running, polled_at);
+            let fault = fault.filter(|_| !(watched.may_exit && container.has_finished()));
             found
                 .events
                 .extend(fault.map(|f| f.event(at, watched, container)));
