@@ -10,6 +10,7 @@ mod inheritance;
 mod launcher;
 mod podman;
 mod replacement;
+mod role;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ pub(crate) use launcher::named_in;
 pub use launcher::{is_health_check_unit, launched_by_units};
 pub use podman::monitors as podman_monitors;
 pub use replacement::Replacement;
+pub use role::Role;
 pub use state::{Container, Forward, Health, State};
 
 use crate::{Optional, ReadError, Target, proc};

@@ -173,6 +173,9 @@ pub struct Container {
     /// Its place in a Compose project.
     #[serde(skip)]
     pub compose: Option<super::Member>,
+    /// What it has in common with the containers that replace it under another name.
+    #[serde(skip)]
+    pub role: Option<super::Role>,
     /// The paths on the host of the mounts that it may write to.
     #[serde(skip)]
     pub volumes: Vec<PathBuf>,
@@ -253,6 +256,7 @@ impl Container {
                 .unwrap_or(DEFAULT_STOP_TIMEOUT_SECONDS),
             network_of: network_of(inspected).map(str::to_owned),
             compose: super::Member::parse(&config["Labels"]),
+            role: super::Role::parse(&config["Labels"]),
             volumes: volumes(inspected),
             binds: binds(inspected),
             has_terminal: config["Tty"] == true,

@@ -1,6 +1,6 @@
 //! Finds the containers that are servers and that nothing but their engine manages.
 
-use hale_host::container::{self, Container, Engine, Reference, State};
+use hale_host::container::{self, Container, Engine, Reference, Role, State};
 use hale_host::{Optional, ReadError, proc};
 use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 pub const MAX_CONTAINERS: usize = 32;
 /// A container that was stopped or removed is forgotten after this time, unless it is back.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
+/// A deploy runs the old and the new container together for at most this long.
+const MAX_OVERLAP: Duration = Duration::from_secs(600);
 /// How often Podman is run while the same containers are running.
 const PODMAN_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -23,6 +25,10 @@ pub struct Known {
     pub service: String,
     /// Its name.
     pub name: String,
+    /// What its successors will have in common with it.
+    pub role: Option<Role>,
+    /// When its service was discovered.
+    pub found_at: Timestamp,
     /// Its engine.
     pub engine: Engine,
     /// The host's ports that lead to it.
@@ -36,12 +42,14 @@ pub struct Known {
 }
 
 impl Known {
-    fn of(container: &Container, service: String) -> Self {
+    fn of(container: &Container, service: String, found_at: Timestamp) -> Self {
         // With a pattern, the file is not taken for the service's `log_path`: it is the engine's.
         let directory = container.json_log.as_ref().and_then(|log| log.parent());
         Self {
             service,
             name: container.name.clone(),
+            role: container.role.clone(),
+            found_at,
             engine: container.engine,
             ports: container.ports.clone(),
             log: directory.map(|directory| format!("{}/*-json.log", directory.display())),
@@ -67,7 +75,7 @@ impl Known {
     fn refresh(&mut self, container: &Container) {
         *self = Self {
             may_exit: self.may_exit && !container.is_server,
-            ..Self::of(container, self.service.clone())
+            ..Self::of(container, self.service.clone(), self.found_at)
         };
     }
 
@@ -81,6 +89,8 @@ impl Known {
 pub struct Scanner {
     /// When Podman was last run, its monitors at that time, and its result.
     podman: Option<(Instant, Vec<i32>, Vec<Container>)>,
+    /// The main processes of the running containers that may get a successor.
+    replaceable: Vec<i32>,
 }
 
 impl Scanner {
@@ -118,7 +128,11 @@ impl Scanner {
                     .or(units.get(&container.name).cloned());
             }
         }
+        let replaceable = running.iter().filter(|c| c.role.is_some() && c.pid > 0);
+        self.replaceable = replaceable.map(|container| container.pid).collect();
+
         notes.extend(update(known, &running, is_taken, now));
+        follow_successors(known, is_withdrawn, now);
         known.retain(|known| {
             known.missing_since.is_none_or(|since| {
                 let down_for = now.since(since);
@@ -127,6 +141,17 @@ impl Scanner {
             })
         });
         notes
+    }
+
+    /// Returns whether a container may be replaced under another name.
+    pub fn has_replaceable(&self) -> bool {
+        !self.replaceable.is_empty()
+    }
+
+    /// Returns whether one of those has ended since the last scan. This starts no program.
+    pub fn has_lost_one(&self) -> bool {
+        let runs = |pid: &i32| proc::of(*pid).stat().is_ok_and(|p| p.is_running());
+        !self.replaceable.iter().all(runs)
     }
 
     fn in_podman(&mut self) -> Result<Vec<Container>, ReadError> {
@@ -168,6 +193,43 @@ fn is_withdrawn(known: &Known) -> bool {
     found.is_ok_and(|container| container.is_none_or(|c| c.was_stopped || is_done(&c)))
 }
 
+/// Moves each service whose container is down to the one that has replaced it.
+///
+/// A deploy starts the new container after the old one has ended, or shortly before it stops that.
+/// Any other container with the same role is a replica, and must not hide the failure of this one.
+fn follow_successors(
+    known: &mut Vec<Known>,
+    is_withdrawn: impl Fn(&Known) -> bool,
+    now: Timestamp,
+) {
+    let succeeds = |new: &Known, old: &Known| {
+        let is_alike = old.role.is_some() && (&new.role, new.engine) == (&old.role, old.engine);
+        let Some(ended_at) = old
+            .missing_since
+            .filter(|_| is_alike && new.missing_since.is_none())
+        else {
+            return false;
+        };
+        let is_recent = new.found_at > old.found_at && now.since(new.found_at) < MAX_OVERLAP;
+        new.found_at >= ended_at || is_recent && is_withdrawn(old)
+    };
+    let pair = |all: &[Known]| {
+        let successor = |old| all.iter().position(|new| succeeds(new, old));
+        all.iter()
+            .enumerate()
+            .find_map(|(at, old)| Some((at, successor(old)?)))
+    };
+
+    while let Some((old, new)) = pair(known) {
+        known[old] = Known {
+            service: known[old].service.clone(),
+            found_at: known[old].found_at,
+            ..known[new].clone()
+        };
+        known.remove(new);
+    }
+}
+
 /// Merges the running containers into the known ones, and returns why some are skipped.
 fn update(
     known: &mut Vec<Known>,
@@ -196,8 +258,16 @@ fn update(
         } else {
             let is_free = |s: &String| !is_taken(s) && known.iter().all(|k| k.service != *s);
             let names = [name.clone(), format!("{name}-{}", container.engine)];
-            let service = names.into_iter().find(is_free);
-            known.extend(service.map(|service| Known::of(container, service)));
+            let lasting = container
+                .role
+                .as_ref()
+                .and_then(|role| role.lasting_name(name));
+            let service = lasting
+                .map(str::to_owned)
+                .into_iter()
+                .chain(names)
+                .find(is_free);
+            known.extend(service.map(|service| Known::of(container, service, now)));
         }
     }
     notes
@@ -243,5 +313,40 @@ mod tests {
         update(&mut known, &running[1..], |name| name == "redis", at(10));
         let found = Vec::from_iter(known.iter().map(|k| (k.service.as_str(), k.missing_since)));
         assert_eq!(found, [("shop", Some(at(10))), ("redis-docker", None)]);
+    }
+
+    /// Returns the services and their containers after scans that are 1 min apart.
+    fn after(scans: &[&[&str]], is_stop_requested: bool) -> Vec<String> {
+        let release = |version: &&str| Container {
+            role: Some(Role::Kamal("app-web".into())),
+            ..server(&format!("app-web-{version}"))
+        };
+        let mut known = vec![];
+        for (minute, running) in (0..).zip(scans) {
+            let now = Timestamp::from_secs(60 * minute);
+            update(
+                &mut known,
+                &Vec::from_iter(running.iter().map(release)),
+                |_| false,
+                now,
+            );
+            follow_successors(&mut known, |_| is_stop_requested, now);
+        }
+        Vec::from_iter(known.iter().map(|k| format!("{}={}", k.service, k.name)))
+    }
+
+    #[test]
+    fn a_service_follows_the_container_that_replaces_its_own() {
+        let followed = ["app-web=app-web-b"];
+        assert_eq!(after(&[&["a"], &["b"]], true), followed);
+        assert_eq!(after(&[&["a"], &["a", "b"], &["b"]], true), followed);
+        assert_eq!(after(&[&["a"], &[], &["b"]], false), followed);
+    }
+
+    #[test]
+    fn a_replica_does_not_take_the_place_of_one_that_fails_or_is_stopped() {
+        let both = ["app-web=app-web-a", "app-web-b=app-web-b"];
+        assert_eq!(after(&[&["a"], &["a", "b"], &["b"]], false), both);
+        assert_eq!(after(&[&["a", "b"], &["b"]], true), both);
     }
 }

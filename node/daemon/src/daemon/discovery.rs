@@ -21,6 +21,9 @@ use std::time::{Duration, Instant};
 pub const VARIABLE: &str = "HALE_DISCOVER";
 /// The file that keeps a server watched while it is down during a restart of the node.
 const INVENTORY_FILE: &str = "discovered.json";
+/// Bounds for the interval between 2 scans for servers, which is otherwise the collection interval.
+const MIN_SCAN_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 /// How often servers whose processes are unchanged are inspected for new ports and logs.
 const INSPECTION_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -65,6 +68,29 @@ impl Discovery {
     pub(super) fn invalidate(&mut self) {
         self.inspected = None;
         self.listeners = Listeners::default();
+    }
+
+    /// Waits until the next scan is due, which is after `interval` at the latest.
+    pub(super) async fn pause(&self, interval: Duration) {
+        // A service gets its checks back as soon as it has started after a reboot.
+        let interval = match self.inventory.reboot.is_waiting() {
+            true => MIN_SCAN_INTERVAL,
+            false => interval.clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL),
+        };
+
+        // Until the scan, the service of a replaced container would seem to be down.
+        let replacement = async {
+            loop {
+                tokio::time::sleep(MIN_SCAN_INTERVAL).await;
+                if self.engines.has_lost_one() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            () = tokio::time::sleep(interval) => {}
+            () = replacement, if self.engines.has_replaceable() => {}
+        }
     }
 
     /// Finds what runs now and is not fully described in `configured`.

@@ -9,12 +9,7 @@ use hale_model::error::with_causes;
 use hale_model::redact::{self, Patterns};
 use hale_storage::data_dir;
 use hale_support::{logging, text};
-use std::time::Duration;
 use tokio::signal::unix::Signal;
-
-/// Bounds for the interval between 2 scans for servers, which is otherwise the collection interval.
-const MIN_SCAN_INTERVAL: Duration = Duration::from_secs(2);
-const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Node {
     /// Reloads after each signal, and scans for servers in between. Signals that arrive during a
@@ -31,15 +26,10 @@ impl Node {
         loop {
             source.discovery.record(&recorded, &self.data);
             recorded.clone_from(&source.discovery);
-            // A service gets its checks back as soon as it has started after a reboot.
-            let interval = match source.discovery.inventory.reboot.is_waiting() {
-                true => MIN_SCAN_INTERVAL,
-                false => self.config.current().telemetry.interval.0,
-            };
-            let pause = tokio::time::sleep(interval.clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL));
+            let interval = self.config.current().telemetry.interval.0;
             tokio::select! {
                 Some(()) = hangup.recv() => self.reload(&mut source).await,
-                () = pause, if source.discovers() => self.rediscover(&mut source).await,
+                () = source.discovery.pause(interval), if source.discovers() => self.rediscover(&mut source).await,
                 else => std::future::pending().await,
             }
         }

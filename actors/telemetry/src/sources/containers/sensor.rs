@@ -15,6 +15,8 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The poll interval while every container keeps its process and has no health check.
 const STEADY_POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a replaced container's series follow its successor, so that its incident can end.
+const SUCCESSION_PERIOD: Duration = Duration::from_secs(600);
 /// The pause before an early poll is this many times the duration of the last poll.
 const PAUSE_FACTOR: u32 = 4;
 
@@ -24,6 +26,8 @@ pub(crate) struct Containers {
     watched: Vec<ContainerConfig>,
     poll_interval: Duration,
     histories: BTreeMap<ServiceName, History>,
+    /// The name that each service's container had before it was replaced, and when that was.
+    predecessors: BTreeMap<ServiceName, (String, Instant)>,
     /// The results of the last poll, in the order of `watched`.
     results: Vec<Result<Container, ReadError>>,
     polled_at: Instant,
@@ -36,6 +40,7 @@ impl Containers {
             watched,
             poll_interval: interval.clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL),
             histories: BTreeMap::new(),
+            predecessors: BTreeMap::new(),
             results: vec![],
             polled_at: Instant::now(),
             pause_until: Instant::now(),
@@ -101,6 +106,14 @@ impl Containers {
                 let sample = Sample::gauge(SeriesKey::new(metric).with("container", name), value);
                 found.samples.push(sample.harm(Harm::Neither).of(service));
             }
+
+            let predecessor = self.predecessors.get(service);
+            if let Some((name, _)) = predecessor.filter(|(_, at)| at.elapsed() < SUCCESSION_PERIOD)
+            {
+                let series = SeriesKey::new("process.container_up").with("container", name);
+                let sample = Sample::gauge(series, f64::from(u8::from(is_up)));
+                found.samples.push(sample.harm(Harm::Neither).of(service));
+            }
         }
         found
     }
@@ -130,6 +143,25 @@ impl Sensor for Containers {
             let is_watched = |name: &ServiceName| self.watched.iter().any(|w| w.service == *name);
             previous.histories.retain(|service, _| is_watched(service));
             self.histories = std::mem::take(&mut previous.histories);
+
+            previous
+                .predecessors
+                .retain(|service, _| is_watched(service));
+            self.predecessors = std::mem::take(&mut previous.predecessors);
+            for old in previous
+                .watched
+                .iter()
+                .filter(|old| is_watched(&old.service))
+            {
+                if self
+                    .watched
+                    .iter()
+                    .all(|new| new.container != old.container)
+                {
+                    let predecessor = (old.container.name.clone(), Instant::now());
+                    self.predecessors.insert(old.service.clone(), predecessor);
+                }
+            }
         }
     }
 }
