@@ -143,6 +143,9 @@ pub struct DecisionConfig {
     /// Whether the extended repairs run unattended. It has the same default. If the file says `true`,
     /// that is also consent to restarts.
     pub extended_repairs: Option<bool>,
+    /// The discovered services that were started by hand.
+    #[serde(skip)]
+    pub by_hand: Vec<String>,
     /// The name of the system's SSH server, if it was discovered.
     #[serde(skip)]
     pub ssh_service: Option<String>,
@@ -169,6 +172,7 @@ impl Default for DecisionConfig {
             repair_user_services: None,
             user_services: Vec::new(),
             extended_repairs: None,
+            by_hand: Vec::new(),
             ssh_service: None,
             autonomy: Autonomy::default(),
             rules: Vec::new(),

@@ -30,6 +30,22 @@ pub struct TcpSocket {
     pub inode: u64,
 }
 
+impl TcpSocket {
+    /// Returns whether it is an end of a connection to a listener, other than a probe of this node.
+    pub fn is_client_of(&self, listener: SocketAddr) -> bool {
+        let is_it = |end: SocketAddr| {
+            end.port() == listener.port()
+                && (listener.ip().is_unspecified()
+                    || end.ip().to_canonical() == listener.ip().to_canonical())
+        };
+        let (local, remote) = (self.local_address, self.remote_address);
+        let is_probe = || crate::tcp::is_own(local, remote) || crate::tcp::is_own(remote, local);
+        self.state != TcpState::Listen
+            && (is_it(local) || local.ip() == remote.ip() && is_it(remote))
+            && !is_probe()
+    }
+}
+
 /// Returns the TCP sockets in every state.
 pub fn tcp() -> Result<Vec<TcpSocket>, ReadError> {
     sock_diag::list(sock_diag::ALL).map_or_else(tcp_table, Ok)
@@ -137,18 +153,7 @@ pub fn listeners_on(port: u16) -> Result<Vec<TcpSocket>, ReadError> {
 
 /// Returns whether a listener has clients, or had one that the kernel still remembers.
 pub fn has_clients(listener: SocketAddr) -> Result<bool, ReadError> {
-    let is_it = |end: SocketAddr| {
-        end.port() == listener.port()
-            && (listener.ip().is_unspecified()
-                || end.ip().to_canonical() == listener.ip().to_canonical())
-    };
-    Ok(tcp()?.iter().any(|socket| {
-        let (local, remote) = (socket.local_address, socket.remote_address);
-        let is_probe = || crate::tcp::is_own(local, remote) || crate::tcp::is_own(remote, local);
-        socket.state != TcpState::Listen
-            && (is_it(local) || local.ip() == remote.ip() && is_it(remote))
-            && !is_probe()
-    }))
+    Ok(tcp()?.iter().any(|socket| socket.is_client_of(listener)))
 }
 
 /// Returns the socket that receives the connections to an address.

@@ -1,12 +1,14 @@
-//! Remembers the servers that were started by hand, so that a reboot does not end one unnoticed.
+//! Finds the servers that were started by hand.
 //!
-//! Hale neither probes nor restarts them while they run: most are someone's experiment. Only the
-//! clients of a server show that it is more.
+//! Most are someone's experiment, and only clients show that one is more. Hale watches it from then
+//! on, but does not know how to start it.
 
-use super::applications::{FIRST_EPHEMERAL_PORT, has_clients};
-use super::scan::users_service;
+use super::applications::FIRST_EPHEMERAL_PORT;
+use super::scan::{logs, users_service};
 use super::servers::client_address;
-use hale_host::proc::{self, Descriptor, net};
+use hale_host::manager::BY_HAND_PORTS;
+use hale_host::proc::net::{self, TcpSocket, TcpState};
+use hale_host::proc::{self, Descriptor};
 use hale_host::{account, belonging, systemd};
 use hale_model::Timestamp;
 use hale_model::products::roles;
@@ -18,12 +20,12 @@ use std::time::Duration;
 
 const MAX_SERVERS: usize = 16;
 const MAX_DESCRIPTORS: usize = 1024;
-/// The kernel remembers a connection for 1 min, so a shorter period may be that of one client.
-const MIN_PERIOD: Duration = Duration::from_secs(120);
+/// How long clients must keep coming. Someone who tries a server out needs a few requests.
+const MIN_PERIOD: Duration = Duration::from_secs(20);
 /// The same for a server on a terminal, where developers run theirs for a day's work.
 const MIN_TERMINAL_PERIOD: Duration = Duration::from_hours(24);
-/// How long a reboot may take.
-const REBOOT_MARGIN: Duration = Duration::from_secs(300);
+/// How much longer than it has served a server may be without clients. This covers a reboot.
+const IDLE_MARGIN: Duration = Duration::from_secs(300);
 /// The period is extended only by this fraction or more, because each extension is written to disk.
 const PRECISION: u32 = 8;
 
@@ -34,6 +36,15 @@ pub struct Known {
     pub name: String,
     /// Where clients reach it.
     pub address: SocketAddr,
+    /// All of its ports.
+    #[serde(default)]
+    pub ports: BTreeSet<u16>,
+    /// The paths of its logs.
+    #[serde(default)]
+    pub logs: Vec<String>,
+    /// Its process, or 0.
+    #[serde(skip)]
+    pid: i32,
     /// The name of its process.
     pub process: String,
     /// The account that runs it.
@@ -42,37 +53,75 @@ pub struct Known {
     pub has_terminal: bool,
     /// When it was first and last seen to have clients.
     pub served: Option<(Timestamp, Timestamp)>,
-    /// Since when nothing listens on its port.
+    /// Since when nothing listens on its ports.
     pub missing_since: Option<Timestamp>,
+    /// Whether it is a service: it is in use, or was when it ended.
+    #[serde(default)]
+    pub is_watched: bool,
 }
 
 impl Known {
-    /// Returns whether it was in use at a reboot: it had served for a while, and for longer than it
-    /// had been without clients since.
-    pub(super) fn was_in_use(&self, booted_at: Timestamp) -> bool {
+    /// Returns whether it was in use at a time: it had served for a while, and for longer than it had
+    /// been without clients since.
+    pub(super) fn was_in_use(&self, at: Timestamp) -> bool {
         let min_period = match self.has_terminal {
             true => MIN_TERMINAL_PERIOD,
             false => MIN_PERIOD,
         };
         self.served.is_some_and(|(first, last)| {
             let period = last.since(first);
-            period >= min_period && booted_at.since(last) <= period + REBOOT_MARGIN
+            period >= min_period && at.since(last) <= period + IDLE_MARGIN
         })
     }
 
-    /// Returns the sections of a configuration file that watch its port.
+    /// Returns whether it has begun to serve, and may become a service within moments.
+    pub fn is_promising(&self, now: Timestamp) -> bool {
+        let is_new = |(first, _): (Timestamp, _)| now.since(first) < 3 * MIN_PERIOD;
+        !self.is_watched && !self.has_terminal && self.served.is_some_and(is_new)
+    }
+
+    /// Returns the sections of a configuration file that watch it.
     pub fn sections(&self) -> Value {
         let name = self.name.as_str();
         let check = json!({ "service": name, "tcp": self.address, "passive": true });
-        json!({ "services": { name: {} }, "telemetry": { "health": [check] } })
+        let logs = self
+            .logs
+            .iter()
+            .map(|path| json!({ "path": path, "service": name }));
+        json!({
+            "services": { name: { BY_HAND_PORTS: self.ports } },
+            "telemetry": { "health": [check], "logs": Vec::from_iter(logs) },
+        })
     }
 
-    fn note_clients(&mut self, listener: SocketAddr, now: Timestamp) {
+    fn has_port(&self, port: u16) -> bool {
+        port == self.address.port() || self.ports.contains(&port)
+    }
+
+    /// Returns whether a scan should look for clients.
+    fn is_due(&self, now: Timestamp) -> bool {
         let (first, last) = self.served.unwrap_or((now, now));
-        if now.since(last) >= last.since(first) / PRECISION && has_clients(listener) {
+        self.missing_since.is_none() && now.since(last) >= last.since(first) / PRECISION
+    }
+
+    /// Extends the period if a client is connected, or was not among those `before`. The kernel
+    /// remembers a closed connection for 1 min, so one that is still listed shows nothing new.
+    fn note_clients(&mut self, clients: &[TcpSocket], before: &Connections, now: Timestamp) {
+        let is_new = |client: &TcpSocket| {
+            client.state == TcpState::Established || !before.contains(&ends(client))
+        };
+        if clients.iter().any(is_new) {
+            let first = self.served.map_or(now, |(first, _)| first);
             self.served = Some((first, now));
         }
     }
+}
+
+/// The local and the remote end of each connection.
+type Connections = BTreeSet<(SocketAddr, SocketAddr)>;
+
+fn ends(socket: &TcpSocket) -> (SocketAddr, SocketAddr) {
+    (socket.local_address, socket.remote_address)
 }
 
 /// Scans the host's ports. Processes are read only when there is a new listener.
@@ -80,14 +129,16 @@ impl Known {
 pub struct Scanner {
     /// The inodes of the listeners at the last scan.
     examined: BTreeSet<u64>,
+    /// The clients that the servers which are not watched had at that time.
+    connections: Connections,
 }
 
 impl Scanner {
-    /// Updates the known servers, and adds those on ports that are not among the watched ones.
+    /// Updates the known servers, and adds those on ports that no other service has.
     pub fn scan(
         &mut self,
         known: &mut Vec<Known>,
-        is_watched: impl Fn(SocketAddr) -> bool,
+        is_taken: impl Fn(SocketAddr) -> bool,
         now: Timestamp,
     ) {
         let Ok(listeners) = net::listeners() else {
@@ -95,40 +146,75 @@ impl Scanner {
         };
         let all = listeners.iter().map(|s| (s.inode, s.local_address));
         let mut all = BTreeMap::from_iter(all.filter(|(_, a)| a.port() < FIRST_EPHEMERAL_PORT));
-        let is_open = |port| all.values().any(|address| address.port() == port);
         for server in known.iter_mut() {
-            let since = server.missing_since.unwrap_or(now);
-            server.missing_since = (!is_open(server.address.port())).then_some(since);
+            let is_open = all.values().any(|address| server.has_port(address.port()));
+            server.missing_since = (!is_open).then_some(server.missing_since.unwrap_or(now));
         }
 
         // A server may have been given a unit since.
-        known.retain(|server| !is_watched(server.address));
-        all.retain(|_, address| !is_watched(*address));
-        let mut new = all.clone();
-        new.retain(|inode, _| !self.examined.contains(inode));
+        known.retain(|server| !is_taken(server.address));
+        all.retain(|_, address| !is_taken(*address));
+        let has_new = all.keys().any(|inode| !self.examined.contains(inode));
         self.examined = all.keys().copied().collect();
-        for server in find(&new) {
-            let is_new = known
-                .iter()
-                .all(|k| k.address.port() != server.address.port());
-            if is_new && known.len() < MAX_SERVERS {
-                known.push(server);
-            }
+        if has_new {
+            find(&all).into_iter().for_each(|seen| merge(known, seen));
         }
 
+        self.note_clients(known, &all, now);
         for server in known {
-            if let Some(listener) = all.values().find(|a| a.port() == server.address.port()) {
-                server.note_clients(*listener, now);
+            // A program that `nohup` has started loses its terminal at the logout.
+            let process = proc::of(server.pid).stat().ok();
+            server.has_terminal &= process.is_none_or(|process| process.has_terminal);
+            server.is_watched = server.was_in_use(server.missing_since.unwrap_or(now));
+        }
+    }
+
+    fn note_clients(
+        &mut self,
+        known: &mut [Known],
+        all: &BTreeMap<u64, SocketAddr>,
+        now: Timestamp,
+    ) {
+        let before = std::mem::take(&mut self.connections);
+        let due = Vec::from_iter(known.iter_mut().filter(|server| server.is_due(now)));
+        let sockets = match due.is_empty() {
+            true => vec![],
+            false => net::tcp().unwrap_or_default(),
+        };
+
+        for server in due {
+            let is_client = |socket: &&TcpSocket| {
+                let mut own = all.values().filter(|own| server.has_port(own.port()));
+                own.any(|listener| socket.is_client_of(*listener))
+            };
+            let clients = Vec::from_iter(sockets.iter().filter(is_client).cloned());
+            server.note_clients(&clients, &before, now);
+            if !server.is_watched {
+                self.connections.extend(clients.iter().map(ends));
             }
         }
     }
 }
 
+/// Adds a server, or updates the one that has its port. That keeps its name and its address.
+fn merge(known: &mut Vec<Known>, seen: Known) {
+    let has_room = known.len() < MAX_SERVERS;
+    match known.iter_mut().find(|k| k.has_port(seen.address.port())) {
+        // Another program that has taken the port is not this server.
+        Some(server) if server.process != seen.process => {}
+        Some(server) => {
+            server.ports = seen.ports;
+            server.logs = seen.logs;
+            server.pid = seen.pid;
+            server.has_terminal = seen.has_terminal;
+        }
+        None if has_room => known.push(seen),
+        None => {}
+    }
+}
+
 /// Returns the servers that hold any of these listeners.
 fn find(listeners: &BTreeMap<u64, SocketAddr>) -> Vec<Known> {
-    if listeners.is_empty() {
-        return vec![];
-    }
     let pids = proc::list_programs().unwrap_or_default().into_iter();
     let pids = pids.filter(|pid| is_unmanaged(*pid));
     pids.filter_map(|pid| describe(pid, listeners)).collect()
@@ -141,14 +227,17 @@ fn is_unmanaged(pid: i32) -> bool {
 
 fn describe(pid: i32, listeners: &BTreeMap<u64, SocketAddr>) -> Option<Known> {
     let process = proc::of(pid).stat().ok()?;
-    // SSH listens for the tunnels of its sessions.
-    if process.is_protected() || roles::is_system_unit(process.name.trim_end_matches("-session")) {
+    // SSH listens for the tunnels of its sessions, and Podman's monitor for a container.
+    let is_relay = process.name == "conmon"
+        || roles::is_system_unit(process.name.trim_end_matches("-session"));
+    if process.is_protected() || is_relay {
         return None;
     }
 
     let open = proc::of(pid).first_descriptors(MAX_DESCRIPTORS).ok()?;
     let inodes = open.iter().filter_map(Descriptor::socket_inode);
-    let address = client_address(inodes.filter_map(|inode| listeners.get(&inode)))?;
+    let own = Vec::from_iter(inodes.filter_map(|inode| listeners.get(&inode)));
+    let address = client_address(own.iter().copied())?;
     let uid = belonging::account_of(pid)?;
     let account = account::name(uid).unwrap_or_else(|| uid.to_string());
     let mut program = process.name.split(|c: char| !c.is_ascii_alphanumeric());
@@ -156,11 +245,15 @@ fn describe(pid: i32, listeners: &BTreeMap<u64, SocketAddr>) -> Option<Known> {
     Some(Known {
         name: users_service(&account, &format!("{program}-{}", address.port()))?,
         address,
+        ports: own.iter().map(|address| address.port()).collect(),
+        logs: logs::of_application(&open),
+        pid,
         process: program.to_owned(),
         account,
         has_terminal: process.has_terminal,
         served: None,
         missing_since: None,
+        is_watched: false,
     })
 }
 
@@ -168,29 +261,57 @@ fn describe(pid: i32, listeners: &BTreeMap<u64, SocketAddr>) -> Option<Known> {
 mod tests {
     use super::*;
 
+    fn server(has_terminal: bool, served: Option<i64>) -> Known {
+        Known {
+            name: "ada-node-3000".into(),
+            address: ([127, 0, 0, 1], 3000).into(),
+            ports: [3000].into(),
+            logs: vec![],
+            pid: 0,
+            process: "node".into(),
+            account: "ada".into(),
+            has_terminal,
+            served: served.map(|last| (Timestamp::from_secs(0), Timestamp::from_secs(last))),
+            missing_since: None,
+            is_watched: false,
+        }
+    }
+
     #[test]
-    fn a_server_is_missed_only_if_it_served_for_long_and_until_recently() {
+    fn a_server_is_in_use_only_if_it_served_for_long_and_until_recently() {
         const DAY: i64 = 86_400;
-        for (has_terminal, served, booted_at, expected) in [
+        for (has_terminal, served, at, expected) in [
             (false, Some(600), 700, true),
             (false, Some(30 * DAY), 32 * DAY, true),
             (true, Some(2 * DAY), 2 * DAY, true),
             (false, None, DAY, false),
-            (false, Some(60), 70, false),
+            (false, Some(10), 70, false),
             (false, Some(600), DAY, false),
             (true, Some(DAY / 3), DAY / 3, false),
         ] {
-            let server = Known {
-                name: "ada-node-3000".into(),
-                address: ([127, 0, 0, 1], 3000).into(),
-                process: "node".into(),
-                account: "ada".into(),
-                has_terminal,
-                served: served.map(|last| (Timestamp::from_secs(0), Timestamp::from_secs(last))),
-                missing_since: None,
-            };
-            let found = server.was_in_use(Timestamp::from_secs(booted_at));
-            assert_eq!(found, expected, "{server:?} {booted_at}");
+            let server = server(has_terminal, served);
+            let found = server.was_in_use(Timestamp::from_secs(at));
+            assert_eq!(found, expected, "{server:?} {at}");
         }
+    }
+
+    #[test]
+    fn a_connection_that_the_kernel_still_remembers_counts_once() {
+        let closed = |port: u16| TcpSocket {
+            local_address: ([127, 0, 0, 1], 3000).into(),
+            remote_address: ([127, 0, 0, 1], port).into(),
+            state: TcpState::TimeWait,
+            rx_queue: 0,
+            uid: 0,
+            inode: 0,
+        };
+        let at = Timestamp::from_secs;
+        let before = Connections::from([ends(&closed(40_000))]);
+        let mut server = server(false, Some(0));
+
+        server.note_clients(&[closed(40_000)], &before, at(50));
+        assert!(!server.was_in_use(at(50)));
+        server.note_clients(&[closed(40_000), closed(40_001)], &before, at(55));
+        assert!(server.was_in_use(at(55)));
     }
 }

@@ -171,8 +171,8 @@ impl Inventory {
     pub fn review_boot(&mut self, programs: &Programs, forget_after: Duration, now: Timestamp) {
         let mut reboot = std::mem::take(&mut self.reboot);
         self.by_hand.retain(|server| {
-            let is_missed =
-                |since| reboot.concerns(&server.name) && now.since(since) < forget_after;
+            let is_wanted = server.is_watched || reboot.concerns(&server.name);
+            let is_missed = |since| is_wanted && now.since(since) < forget_after;
             server.missing_since.is_none_or(is_missed)
         });
         let down = self.states().filter(|(_, since)| since.is_some());

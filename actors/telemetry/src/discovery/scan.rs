@@ -5,7 +5,7 @@
 
 mod endpoints;
 mod listeners;
-mod logs;
+pub(super) mod logs;
 mod programs;
 mod unit;
 

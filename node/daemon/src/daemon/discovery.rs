@@ -72,8 +72,10 @@ impl Discovery {
 
     /// Waits until the next scan is due, which is after `interval` at the latest.
     pub(super) async fn pause(&self, interval: Duration) {
-        // A service gets its checks back as soon as it has started after a reboot.
-        let interval = match self.inventory.reboot.is_waiting() {
+        // A service gets its checks back as soon as it has started after a reboot, and a server that
+        // was started by hand gets its first ones as soon as it is in use.
+        let is_promising = self.inventory.by_hand.iter().any(|k| k.is_promising(now()));
+        let interval = match self.inventory.reboot.is_waiting() || is_promising {
             true => MIN_SCAN_INTERVAL,
             false => interval.clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL),
         };
@@ -183,7 +185,7 @@ impl Discovery {
     fn scan_ports(&mut self, configured: &Config) {
         let mut known = std::mem::take(&mut self.inventory.by_hand);
         let inventory = &self.inventory;
-        let is_watched = |address: SocketAddr| {
+        let is_taken = |address: SocketAddr| {
             let port = address.port();
             let servers = inventory.servers.iter().flat_map(|k| &k.server.listens);
             let applications = inventory.applications.iter().flat_map(|a| &a.listens);
@@ -195,7 +197,7 @@ impl Discovery {
                 || inventory.containers.iter().any(|k| k.ports.contains(&port))
                 || configured.describes(Found::Application(&listener))
         };
-        self.ports.scan(&mut known, is_watched, now());
+        self.ports.scan(&mut known, is_taken, now());
         self.inventory.by_hand = known;
     }
 
@@ -258,6 +260,11 @@ impl Discovery {
         all.filter(|a| a.is_users()).map(|a| a.name().to_owned())
     }
 
+    /// Returns the services that were started by hand.
+    pub(super) fn by_hand(&self) -> impl Iterator<Item = String> {
+        self.inventory.watched_by_hand().map(|k| k.name.clone())
+    }
+
     /// Returns the service of the system's SSH server.
     pub(super) fn ssh_service(&self) -> Option<String> {
         let mut all = self.inventory.applications.iter();
@@ -288,7 +295,8 @@ impl Discovery {
             containers.map(|k| (Found::Container(k), reboot.adapt(&k.service, k.sections())));
         let mut all = configured.adopt(servers.chain(applications).chain(containers).collect());
 
-        let by_hand = inventory.by_hand.iter().filter(|k| reboot.misses(&k.name));
+        let room = MAX_SERVICES.saturating_sub(all.len() + configured.local_services().len());
+        let by_hand = inventory.watched_by_hand().take(room);
         all.extend(by_hand.map(|k| reboot.adapt(&k.name, k.sections())));
         all.extend(self.system_log.clone());
         all

@@ -120,6 +120,7 @@ impl ConfigSource {
         let (decision, found) = (&mut config.decision, &self.discovery);
         decision.workers = found.workers().filter(is_unnamed).collect();
         decision.user_services = found.user_services().filter(is_unnamed).collect();
+        decision.by_hand = found.by_hand().filter(is_unnamed).collect();
         decision.ssh_service = found.ssh_service().filter(is_unnamed);
         config.telemetry.skipped = self.discovery.skipped(&config);
         Some(config)

@@ -102,6 +102,12 @@ impl Levels<'_> {
                 {
                     asks("`repair_user_services` is off for this kind of service")
                 }
+                (Level::Auto, ..)
+                    if service
+                        .is_some_and(|s| decision.by_hand.iter().any(|n| n == s.as_str())) =>
+                {
+                    asks("a person has started this server")
+                }
                 (Level::Auto, ..) if self.may_undo_hardening(playbook, service) => {
                     asks("the SSH server controls access to the host")
                 }

@@ -57,7 +57,7 @@ pub(super) fn find(
 }
 
 /// Returns the logs among an application's open files, without access and audit logs.
-pub(super) fn of_application(open: &[Descriptor]) -> Vec<String> {
+pub(in crate::discovery) fn of_application(open: &[Descriptor]) -> Vec<String> {
     let is_log = |fd: &&Descriptor| {
         let name = fd.target.file_name().unwrap_or_default().to_string_lossy();
         // Storage engines also append to files that are called `*.log`.

@@ -34,7 +34,7 @@ pub struct Inventory {
     /// The containers, in the same order.
     #[serde(default)]
     pub containers: Vec<crate::discovery::containers::Known>,
-    /// The servers that were started by hand. They are watched only if a reboot ends them.
+    /// The servers that were started by hand. Only those that are in use are watched.
     #[serde(default)]
     pub by_hand: Vec<crate::discovery::by_hand::Known>,
     /// What has not started since the last reboot.
@@ -114,7 +114,14 @@ impl Inventory {
         let servers = self.servers.iter().map(|known| known.name.as_str());
         let containers = self.containers.iter().map(|known| known.service.as_str());
         let applications = self.applications.iter().map(Application::name);
-        servers.chain(applications).chain(containers)
+        let by_hand = self.watched_by_hand().map(|known| known.name.as_str());
+        servers.chain(applications).chain(containers).chain(by_hand)
+    }
+
+    /// Returns the servers that were started by hand, and are services.
+    pub fn watched_by_hand(&self) -> impl Iterator<Item = &crate::discovery::by_hand::Known> {
+        let all = self.by_hand.iter();
+        all.filter(|known| known.is_watched || self.reboot.misses(&known.name))
     }
 
     /// Forgets the servers that were uninstalled, disabled or masked, or are gone for `delay`.
