@@ -196,8 +196,9 @@ impl<M: Clone> Pager<M> {
             at: now,
             doubt: doubt.map(Doubt::to_string),
             is_log_quiet: doubt == Some(&Doubt::OnlyLogged),
+            is_retired: doubt == Some(&Doubt::Retired),
             hides_harm: tracked.outage.is_lasting()
-                && doubt.is_some_and(|doubt| *doubt != Doubt::OnlyLogged),
+                && doubt.is_some_and(|doubt| !matches!(doubt, Doubt::OnlyLogged | Doubt::Retired)),
         };
         if tracked.ending.is_none() {
             tracked.ending = match change {

@@ -21,7 +21,7 @@
 //! | `Verifying` | the fault shows again | `Relapsed` |
 //!
 //! A first decision that starts no run waits for more evidence, and a maintenance window holds every
-//! decision. An incident closes only after a measured recovery or a notification.
+//! decision. An incident closes only after a measured recovery or a notification, or with its service.
 
 mod attempts;
 mod attention;
@@ -44,7 +44,7 @@ pub use handler::WindowQuery;
 pub use phase::Outcome;
 
 use crate::incident::{Backlog, Change, Correlator, Doubt, Quiet, Remembered, describe};
-use attention::Ending;
+use attention::{Ending, Unsettled};
 use hale_model::decision::StepResult;
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::Window;
@@ -86,6 +86,8 @@ pub type Kept = (String, Option<Vec<u8>>);
 pub enum Event {
     /// A collection cycle finished.
     Observed(Box<Observed>),
+    /// Someone has disabled or removed a service at this time, and its sensors are gone.
+    Retired(ServiceName, Timestamp),
     /// The time that [`Scheduler::deadline`] returned has come.
     Deadline,
     /// A playbook index is available, so evaluations can start.
@@ -245,6 +247,7 @@ impl Scheduler {
             Event::IndexReady => self.context.has_index = true,
             Event::CausesFound(found) => self.context.correlator.reset_recurrences(found),
             Event::Observed(observed) => self.on_cycle(&observed),
+            Event::Retired(service, at) => self.on_retired(&service, at),
 
             Event::Evaluated(decided, probes) => {
                 let records = self.handlers.values().map(Handler::record);
@@ -307,6 +310,20 @@ impl Scheduler {
             }
             handler.on_cycle(cx, observed);
         });
+    }
+
+    fn on_retired(&mut self, service: &ServiceName, at: Timestamp) {
+        // A run that has left changes behind still needs a person.
+        let is_settled = |handler: &Handler| handler.record().unsettled == Unsettled::default();
+        let is_over = |incident: &Incident| {
+            incident.service.as_ref() == Some(service)
+                && self.handlers.get(&incident.id).is_some_and(is_settled)
+        };
+        for incident in self.context.correlator.end(at, is_over) {
+            let id = incident.id.clone();
+            let change = Change::Closed(incident, Doubt::Retired);
+            self.with(&id, |handler, cx| handler.on_change(cx, change));
+        }
     }
 
     /// Passes a cycle to the correlator, and keeps open the incidents that may not end yet.

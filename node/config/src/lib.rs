@@ -76,6 +76,9 @@ pub struct Config {
     pub breakers: safety::BreakersConfig,
     /// Redaction patterns in addition to the built-in rules.
     pub redaction: safety::RedactionConfig,
+    /// The discovered services that the latest scan has found disabled or removed.
+    #[serde(skip)]
+    pub retired: std::collections::BTreeSet<String>,
     /// What the file itself says about the services; none until it is settled.
     #[serde(skip)]
     written: Option<written::Written>,

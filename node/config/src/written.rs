@@ -12,6 +12,8 @@ const RUNTIME_SETTINGS: [&str; 4] = ["unit", "container", "manager", "restart_co
 /// The file's own statements. They are noted before discovery adds to the same sections.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Written {
+    /// All services that it names.
+    named: BTreeSet<ServiceName>,
     /// The services with both a runtime and a health check or database sensor.
     pub(super) complete: BTreeSet<ServiceName>,
     /// The services with a unit, a container or a port. The others have only their name.
@@ -25,6 +27,7 @@ impl Written {
     pub(super) fn of(config: &Config) -> Self {
         let (telemetry, mut written) = (&config.telemetry, Self::default());
         for (service, facts) in &config.executor.services {
+            written.named.insert(service.clone());
             let mut monitored = telemetry.services.iter();
             let has_unit = monitored.any(|one| one.name == *service && one.unit.is_some());
             let has_runtime = has_unit || RUNTIME_SETTINGS.iter().any(|k| facts.contains_key(*k));
@@ -50,6 +53,17 @@ impl Written {
 }
 
 impl Config {
+    /// Returns the services that someone has disabled, removed or taken out of the file since an
+    /// earlier configuration. One that discovery has only given up waiting for is still an outage.
+    pub fn retired_since(&self, previous: &Self) -> Vec<ServiceName> {
+        let was_written = |service| previous.written.iter().any(|w| w.named.contains(service));
+        let gone = previous.executor.services.keys();
+        let gone = gone.filter(|service| !self.executor.services.contains_key(*service));
+        gone.filter(|service| self.retired.contains(service.as_str()) || was_written(*service))
+            .cloned()
+            .collect()
+    }
+
     /// Returns the names of the URL checks that the team has written for a service.
     pub fn url_checks(&self, service: &ServiceName) -> &[String] {
         let names = self.written.as_ref().and_then(|all| all.urls.get(service));

@@ -39,6 +39,14 @@ impl Pipeline {
                 .replace_sensors(&previous.telemetry, &config.telemetry)
                 .await;
         }
+
+        // Its sensors are gone by now, so they cannot open another incident.
+        for service in config.retired_since(previous) {
+            let retired = hale_decision::schedule::Event::Retired(service, hale_support::now());
+            slots
+                .decision
+                .send(hale_decision::actor::Message::Event(retired));
+        }
     }
 }
 

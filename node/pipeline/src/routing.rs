@@ -118,7 +118,14 @@ impl Context {
                 self.publish(timeline::detected(&incident));
             }
             Change::Updated(_) => {}
-            Change::Closed(incident, doubt) => self.on_closed(&incident, &doubt),
+            Change::Closed(incident, doubt) => {
+                self.on_closed(&incident, &doubt);
+                // No one should approve the start of a service that is gone.
+                if doubt == hale_decision::incident::Doubt::Retired {
+                    let ended = executor::Message::IncidentResolved(incident.id);
+                    self.slots.executor.send(ended);
+                }
+            }
             Change::Resolved(incident) => {
                 tracing::info!(incident = %incident.id, "incident resolved");
                 self.publish(timeline::resolved(&incident));

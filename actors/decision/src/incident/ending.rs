@@ -54,6 +54,16 @@ impl Correlator {
         self.open = still_open;
         changes
     }
+
+    /// Ends the incidents that `is_over` selects, whatever their signals show.
+    pub fn end(&mut self, now: Timestamp, is_over: impl Fn(&Incident) -> bool) -> Vec<Incident> {
+        let over = Vec::from_iter(self.open.extract_if(.., |open| is_over(&open.incident)));
+        for open in &over {
+            self.memory.ended(&open.incident, open.cause, now);
+            self.recent.retain(|(of, _)| *of != open.subject);
+        }
+        over.into_iter().map(|open| open.ended(now)).collect()
+    }
 }
 
 impl Open {

@@ -35,6 +35,8 @@ pub enum Doubt {
     ChangesLeft,
     /// A cron job failed, and no later run has been seen to succeed.
     JobNotRerun,
+    /// Someone has disabled or removed its service, so there is nothing left to recover.
+    Retired,
 }
 
 impl fmt::Display for Doubt {
@@ -57,6 +59,7 @@ impl fmt::Display for Doubt {
             Self::CheckNotPassing(check) => write!(f, "the check {check} has not passed again"),
             Self::ChangesLeft => write!(f, "a run did not complete its rollback"),
             Self::JobNotRerun => write!(f, "the job has not run successfully since"),
+            Self::Retired => write!(f, "its service was disabled or removed"),
             Self::StateLost => write!(f, "the node lost the incident's state in a restart"),
         }
     }

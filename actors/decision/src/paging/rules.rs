@@ -335,8 +335,11 @@ impl<M: Clone> Tracked<M> {
         if is_settling {
             return None;
         }
-        // Nothing more can be measured for errors that have stopped.
-        if ending.is_log_quiet && self.alert.iter().any(|a| a.urgency < Urgency::Page) {
+        // Nothing more can be measured for errors that have stopped, or for a service that is gone.
+        let has_ended = |alert: &OpenAlert| {
+            ending.is_retired || ending.is_log_quiet && alert.urgency < Urgency::Page
+        };
+        if self.alert.iter().any(has_ended) {
             return Some(Message {
                 doubt: Some(doubt),
                 ..self.recovered()

@@ -25,6 +25,7 @@ enum Step {
     Outcome(OutcomeStatus),
     Resolve,
     Lose,
+    Retire,
     Quiet,
     Window(bool),
     EveryAnomaly,
@@ -78,12 +79,13 @@ fn change(step: Step, now: Timestamp, incident: &mut Incident) -> Option<Change>
                 .find(|s| s.key == key)?
                 .ended_at = Some(now)
         }
-        Resolve | Lose | Quiet => incident.resolved_at = Some(now),
+        Resolve | Lose | Retire | Quiet => incident.resolved_at = Some(now),
         _ => return None,
     }
     Some(match step {
         Resolve => Change::Resolved(incident.clone()),
         Lose => Change::Closed(incident.clone(), Doubt::StateLost),
+        Retire => Change::Closed(incident.clone(), Doubt::Retired),
         Quiet => Change::Closed(incident.clone(), Doubt::OnlyLogged),
         _ if incident.opened_at == now => Change::Opened(incident.clone()),
         _ => Change::Updated(incident.clone()),
@@ -176,6 +178,15 @@ fn check(steps: &[(i64, Step)], expected: &str) {
         pager = serde_json::from_value(serde_json::json!(pager)).unwrap();
     }
     assert_eq!(log.join(" "), expected);
+}
+
+#[test]
+fn a_service_that_is_retired_does_not_page_and_its_page_ends() {
+    check(&[(0, FAIL), (0, STOP), (9, Retire), (10, ESCALATE)], "");
+    check(
+        &[(0, FAIL), (6, ESCALATE), (90, Retire)],
+        "page:escalated@8 page:recovered@90",
+    );
 }
 
 #[test]

@@ -85,6 +85,9 @@ pub(super) struct Ending {
     /// Only log lines showed the fault, and they have stopped.
     #[serde(default)]
     pub(super) is_log_quiet: bool,
+    /// Someone has disabled or removed its service.
+    #[serde(default)]
+    pub(super) is_retired: bool,
     /// Harm lasted until it could no longer be measured.
     pub(super) hides_harm: bool,
 }

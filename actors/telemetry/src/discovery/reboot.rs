@@ -202,7 +202,7 @@ impl Inventory {
     }
 
     /// Returns the name of each service, and since when it is down.
-    fn states(&self) -> impl Iterator<Item = (&str, Option<Timestamp>)> {
+    pub(super) fn states(&self) -> impl Iterator<Item = (&str, Option<Timestamp>)> {
         let servers = self
             .servers
             .iter()

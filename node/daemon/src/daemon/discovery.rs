@@ -13,6 +13,7 @@ use hale_telemetry::discovery::scan::{self, Candidate, Listeners, Programs};
 use hale_telemetry::discovery::servers::Inventory;
 use hale_telemetry::sources::journal;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -33,6 +34,8 @@ pub struct Discovery {
     pub(crate) inventory: Inventory,
     /// The sections that follow the journal or a syslog file.
     pub(crate) system_log: Option<Value>,
+    /// The services that the last scan has found disabled or removed.
+    pub(super) retired: BTreeSet<String>,
     /// What was skipped or could not be seen.
     notes: Vec<String>,
     /// The result of the last inspection, while it need not be repeated.
@@ -103,8 +106,10 @@ impl Discovery {
 
         // What a shutdown stops was neither removed nor taken down.
         if self.inventory != before && boot::phase() == Phase::Stopping {
-            self.inventory = before;
+            self.inventory = before.clone();
         }
+        let delay = configured.telemetry.forget_after.0;
+        self.retired = self.inventory.retired_since(&before, delay, now());
     }
 
     fn scan_host(&mut self, configured: &Config) {

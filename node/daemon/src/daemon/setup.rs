@@ -88,7 +88,7 @@ impl ConfigSource {
         self.discovery.scan(&configured);
         let found = self.with_found(&file, &configured);
         self.loaded = Some(Arc::new((file, configured.clone())));
-        Ok(found.unwrap_or(configured))
+        Ok(self.with_retired(found.unwrap_or(configured)))
     }
 
     /// Returns whether the node discovers servers.
@@ -104,7 +104,12 @@ impl ConfigSource {
         self.discovery.scan(configured);
         let is_changed = self.discovery.sections(configured) != before;
         let found = is_changed.then(|| self.with_found(file, configured))?;
-        Some(found.unwrap_or_else(|| configured.clone()))
+        Some(self.with_retired(found.unwrap_or_else(|| configured.clone())))
+    }
+
+    fn with_retired(&self, mut config: Config) -> Config {
+        config.retired.clone_from(&self.discovery.retired);
+        config
     }
 
     /// Returns the file with everything that was found. `None` if that adds nothing or is invalid.

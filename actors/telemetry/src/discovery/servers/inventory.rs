@@ -6,6 +6,7 @@ use crate::discovery::applications::{Application, followed, has_clients};
 use crate::discovery::scan::{is_enabled, is_masked};
 use hale_model::{Timestamp, products};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -122,6 +123,23 @@ impl Inventory {
     pub fn watched_by_hand(&self) -> impl Iterator<Item = &crate::discovery::by_hand::Known> {
         let all = self.by_hand.iter();
         all.filter(|known| known.is_watched || self.reboot.misses(&known.name))
+    }
+
+    /// Returns the services that were forgotten since an earlier scan, other than those that had been
+    /// down for `delay`. A server that was started by hand cannot be disabled, so it is never retired.
+    pub fn retired_since(
+        &self,
+        before: &Self,
+        delay: Duration,
+        now: Timestamp,
+    ) -> BTreeSet<String> {
+        let is_retired = |(name, down_since): &(&str, Option<Timestamp>)| {
+            self.names().all(|known| known != *name)
+                && before.by_hand.iter().all(|known| known.name != *name)
+                && down_since.is_none_or(|since| now.since(since) < delay)
+        };
+        let retired = before.states().filter(is_retired);
+        retired.map(|(name, _)| name.to_owned()).collect()
     }
 
     /// Forgets the servers that were uninstalled, disabled or masked, or are gone for `delay`.
@@ -266,6 +284,21 @@ mod tests {
         assert!(!is_known(false, 3610));
         drop(unit_file);
         assert!(is_known(true, 4000) && !is_known(false, 4001));
+    }
+
+    #[test]
+    fn a_server_is_retired_by_its_removal_but_not_by_a_long_outage() {
+        for (program, second, expected) in [("/no/such/redis", 20, 1), ("/bin/sh", 3610, 0)] {
+            let mut inventory = Inventory::default();
+            scan(&mut inventory, &[redis(1, 6379)], 0);
+            scan(&mut inventory, &[], 10);
+            inventory.servers[0].server.program = Some(program.into());
+
+            let before = inventory.clone();
+            assert!(scan(&mut inventory, &[], second).is_empty());
+            let retired = inventory.retired_since(&before, HOUR, Timestamp::from_secs(second));
+            assert_eq!(retired.len(), expected, "{program}");
+        }
     }
 
     #[test]
