@@ -26,6 +26,8 @@ pub struct Application {
     pub unescaped: Option<String>,
     /// Its manager, if it is a program.
     pub program: Option<Program>,
+    /// The process of that manager, or 0.
+    pub manager_pid: i32,
     /// Whether it was never seen to listen.
     pub is_worker: bool,
     /// Whether nothing restarts it, so that it may be meant to end.

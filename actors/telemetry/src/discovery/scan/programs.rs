@@ -16,6 +16,8 @@ pub struct Programs {
     pub running: Vec<Application>,
     /// The state of each program of each manager that responded.
     pub(in crate::discovery) listed: BTreeMap<String, BTreeMap<String, State>>,
+    /// The process of each pm2 among them.
+    pm2_daemons: BTreeMap<String, i32>,
     /// What was skipped, and why.
     pub notes: Vec<String>,
 }
@@ -43,12 +45,16 @@ impl Programs {
         found
     }
 
-    /// Returns whether an application is a program that its manager no longer has.
+    /// Returns whether an application is a program that someone has removed from its manager. A new
+    /// daemon of pm2 starts without programs, so it shows nothing.
     pub fn is_removed(&self, application: &Application) -> bool {
         application.program.as_ref().is_some_and(|own| {
-            self.listed
-                .get(&own.manager)
-                .is_some_and(|all| !all.contains_key(&own.program))
+            let (listed, pm2) = (
+                self.listed.get(&own.manager),
+                self.pm2_daemons.get(&own.manager),
+            );
+            listed.is_some_and(|all| !all.contains_key(&own.program))
+                && pm2.is_none_or(|pid| *pid == application.manager_pid)
         })
     }
 
@@ -75,6 +81,9 @@ impl Programs {
             manager.to_string(),
             programs.iter().map(|p| (p.name.clone(), p.state)).collect(),
         );
+        if matches!(manager, Supervisor::Pm2(_)) {
+            self.pm2_daemons.insert(manager.to_string(), daemon.pid);
+        }
         for status in programs {
             match describe(daemon, user.as_deref(), &status, &tables).filter(|new| self.running.iter().all(|known| known.unit != new.unit)) {
                 Some(application) => self.running.push(application),
@@ -114,6 +123,7 @@ fn describe(
     let logs = status.logs.iter().filter(|log| super::logs::is_plain(log));
     let declared = Application {
         unit,
+        manager_pid: daemon.pid,
         is_enabled: status.is_enabled,
         logs: logs
             .filter_map(|log| Some(log.to_str()?.to_owned()))
