@@ -229,6 +229,19 @@ impl Container {
         Ok(all)
     }
 
+    /// Returns whether it is neither a job nor run by something other than its engine.
+    pub fn is_free(&self) -> bool {
+        self.owner.is_none() && !self.is_job
+    }
+
+    /// Returns the names of the guests that can be restarted after it. The guards read them again, and
+    /// need approval if they cannot.
+    pub async fn find_sidecars(&self) -> Vec<String> {
+        let guests = self.guests().await.unwrap_or_default().into_iter();
+        let free = guests.filter(|guest| guest.is_free() && guest.withdrawal().is_none());
+        free.map(|guest| guest.name).collect()
+    }
+
     /// Returns its latest output since a time, from both streams, oldest first.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! One interface for whatever runs a service: systemd, an init script, a container engine,
 //! Supervisor, pm2, a user's own systemd, or a person.
 
+mod control;
 mod ending;
 mod exits;
 mod find;
@@ -12,6 +13,7 @@ mod supervisor;
 mod units;
 mod user_units;
 
+pub use control::Control;
 pub use find::{Daemon, daemons};
 pub use listeners::{Listeners, reachable};
 pub use process::{ByHand, CLOCK_MARGIN, PORTS as BY_HAND_PORTS, endpoint};

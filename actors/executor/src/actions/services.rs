@@ -6,6 +6,7 @@ use crate::actions::ActionError::{Invalid, Refused};
 use crate::run::ActionResult;
 use hale_host::Systemd;
 use hale_host::facts::Facts;
+use hale_host::manager::Control;
 use hale_host::unit::shutdown;
 use hale_model::StepStatus;
 use hale_playbooks::steps::services::{ServicesOperation, ServicesStep};
@@ -63,42 +64,13 @@ async fn control(attempt: &Attempt<'_>, facts: &Facts, operation: ServicesOperat
         return Ok(ActionResult::success(json!({}), format!("{name} runs")));
     }
 
-    if let Some(unit) = target.text("unit") {
-        return Box::pin(control_unit(attempt, unit, operation)).await;
-    }
-    let configured = target.settings.get("restart_command").cloned();
-    if let Some(argv) = configured.and_then(|argv| serde_json::from_value(argv).ok()) {
-        return by_command(attempt, argv).await;
-    }
-
-    let container = facts.container().await?;
-    let Some(container) = container.filter(|own| own.owner.is_none() && !own.is_job) else {
-        return Err(Refused(format!(
+    match Box::pin(Control::of(target)).await? {
+        Some(Control::Unit(unit)) => Box::pin(control_unit(attempt, &unit, operation)).await,
+        Some(Control::Command(argv)) => by_command(attempt, argv).await,
+        None => Err(Refused(format!(
             "{name} has no `unit`, `restart_command` or container that Hale may restart"
-        )));
-    };
-
-    // Podman would otherwise leave the container's monitor in the step's unit.
-    let timeout = container.stop_timeout_seconds.to_string();
-    let argv = [
-        "env",
-        "--unset=INVOCATION_ID",
-        container.engine.as_str(),
-        "container",
-        "restart",
-        "-t",
-        &timeout,
-        &container.name,
-    ];
-    let sidecars = container.sidecars.iter().cloned();
-    by_command(
-        attempt,
-        argv.map(str::to_owned)
-            .into_iter()
-            .chain(sidecars)
-            .collect(),
-    )
-    .await
+        ))),
+    }
 }
 
 async fn control_unit(attempt: &Attempt<'_>, unit: &str, operation: ServicesOperation) -> Tried {

@@ -14,10 +14,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Container> {
     if let Some(container) = &mut found {
         let unit = facts.target().text("unit").map(str::to_owned);
         container.owner = container.owner.take().or(unit);
-        // The guards read them again, and need approval if they cannot.
-        let guests = container.guests().await.unwrap_or_default().into_iter();
-        let free = guests.filter(|c| c.owner.is_none() && !c.is_job && c.withdrawal().is_none());
-        container.sidecars = free.map(|guest| guest.name).collect();
+        container.sidecars = container.find_sidecars().await;
     }
     Ok(found)
 }

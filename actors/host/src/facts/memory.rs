@@ -40,11 +40,7 @@ pub fn is_host_stalled() -> Result<bool, ReadError> {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Memory> {
-    // A host that stalls is slow to start `systemctl`.
-    let pids = match facts.target().text("unit").map(str::to_owned) {
-        Some(unit) => blocking(move || proc::in_unit(&unit)).await??,
-        None => process::pids(facts).await?,
-    };
+    let pids = process::pids(facts).await?;
     let store = &facts.resources.known_good;
     let usual_bytes = service_of(facts).and_then(|name| store.usual_memory(&name));
 

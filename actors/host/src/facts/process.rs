@@ -130,14 +130,9 @@ pub(super) async fn read(facts: &Facts) -> Read<Process> {
 
 /// Returns all processes of the target.
 pub(super) async fn pids(facts: &Facts) -> Result<Vec<i32>, ReadError> {
-    // `facts.service` omits zombies and lists a limited number.
-    match facts.unit().await?.map(|unit| unit.name.clone()) {
-        Some(unit) => blocking(move || proc::in_unit(&unit)).await?,
-        None => Ok(facts
-            .service()
-            .await?
-            .map_or_else(Vec::new, |s| s.pids.clone())),
-    }
+    // `facts.service` omits zombies, lists a limited number, and asks systemd, which is slow on a host
+    // that stalls.
+    Ok(Box::pin(crate::manager::locate(facts.target())).await?.pids)
 }
 
 impl Process {

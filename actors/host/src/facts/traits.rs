@@ -43,7 +43,7 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
             .await?
             .is_some_and(|service| service.can_restart),
         is_managed: Managed::with_manager(facts.target()).is_some(),
-        is_container: facts.target().text("container").is_some(),
+        is_container: crate::container::Reference::of(facts.target()).is_some(),
         container: facts.container().await.ok().flatten().cloned(),
         is_store: store::product(facts)?.is_some(),
         ..Traits::default()
