@@ -1,8 +1,8 @@
 //! How a service is started or restarted.
 
 use super::Managed;
+use crate::Target;
 use crate::container::Container;
-use crate::facts::Target;
 use crate::{Optional, ReadError};
 
 /// The means of starting or restarting a service.

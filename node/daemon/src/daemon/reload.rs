@@ -29,7 +29,7 @@ impl Node {
             let interval = self.config.current().telemetry.interval.0;
             tokio::select! {
                 Some(()) = hangup.recv() => self.reload(&mut source).await,
-                () = source.discovery.pause(interval), if source.discovers() => self.rediscover(&mut source).await,
+                () = source.discovery.pause(interval), if source.discovers() => Box::pin(self.rediscover(&mut source)).await,
                 else => std::future::pending().await,
             }
         }
