@@ -129,6 +129,8 @@ pub struct Context {
     pub approved: Option<Arc<Approved>>,
     /// Whether its playbook is built in, or replaces one that is.
     pub is_built_in: bool,
+    /// Whether it leases and changes only its service.
+    pub stays_within_service: bool,
 }
 
 /// Returns whether a built-in playbook has this name.

@@ -1,6 +1,8 @@
 //! `concurrency_check`: counts the other runs with a conflicting lease. Later fencing tokens do not
 //! count, so of two runs that wait for each other, the earlier one continues. A package
 //! installation conflicts with the host and all of its services.
+//!
+//! The default check lets a run that stays within its service pass those of independent services.
 
 use super::{Attempt, Context, Tried};
 use crate::guards::{self, operator_activity};
@@ -18,7 +20,14 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ConcurrencyStep) -> Tried 
     if let Ok(Some(found)) = work {
         return Ok(found);
     }
-    let leases = (attempt.tools.lookups.leases)(()).await;
+    let mut leases = (attempt.tools.lookups.leases)(()).await;
+    if let Ok(leases) = &mut leases
+        && attempt.perform.step.is_default()
+        && attempt.context.stays_within_service
+    {
+        Box::pin(remove_independent(attempt, leases)).await;
+    }
+
     let installed = hale_host::work::packages::being_installed();
     let unreadable = work.err().or(installed.clone().err());
     let installed = installed.unwrap_or_default();
@@ -27,6 +36,25 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ConcurrencyStep) -> Tried 
         done.result[guards::UNREADABLE] = error.to_string().into();
     }
     Ok(done)
+}
+
+/// Removes the leases on the services of this host that are independent of the run's own.
+async fn remove_independent(attempt: &Attempt<'_>, leases: &mut Vec<Lease>) {
+    let context = attempt.context;
+    let is_beside = |lease: &Lease| {
+        lease.execution != context.execution
+            && matches!(&lease.scope, Scope::Service(host, _) if *host == context.host)
+    };
+    if !leases.iter().any(is_beside) {
+        return;
+    }
+
+    let facts = crate::facts::about(attempt.env, &attempt.tools.clients);
+    let independent = hale_host::facts::stack::independent(&facts).await;
+    leases.retain(|lease| {
+        let service = lease.scope.service();
+        !service.is_some_and(|service| independent.contains(service))
+    });
 }
 
 fn check(

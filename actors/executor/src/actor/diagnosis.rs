@@ -89,6 +89,7 @@ async fn diagnose(
         undo: Arc::default(),
         approved: None,
         is_built_in: false,
+        stays_within_service: false,
     };
 
     // Build the environments before taking the lock, so that this does not block any run.

@@ -117,6 +117,7 @@ pub(super) fn start(
         undo: Arc::new(undo_log(&shared, &execution, previous)),
         approved: crate::actions::Approved::of(plan),
         is_built_in: crate::actions::is_built_in(&plan.playbook),
+        stays_within_service: shared.stays_within_service(plan, run.playbook(), run.env()),
     };
     let scope_lock = match &first {
         Event::Resume { lease: Some(_), .. } => OnceLock::from(shared.scopes.seize(scope.clone())),

@@ -49,6 +49,7 @@ impl<'a> Rehearsal<'a> {
             undo: Arc::default(),
             approved: None,
             is_built_in: crate::actions::is_built_in(&plan.playbook),
+            stays_within_service: false,
         };
         let (playbook, env) = (&setup.playbook, setup.env.clone());
         Self {

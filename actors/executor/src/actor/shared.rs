@@ -283,6 +283,17 @@ impl Shared {
         }
     }
 
+    /// Returns whether a plan leases and changes only its service.
+    pub(super) fn stays_within_service(
+        &self,
+        plan: &Plan,
+        playbook: &Playbook,
+        env: &hale_playbooks::Env,
+    ) -> bool {
+        let reach = self.survey(plan, playbook, env).reach(&BTreeMap::new());
+        plan.scope.service().is_some() && reach.beyond_service.is_none()
+    }
+
     /// Leases the whole host for a plan that changes another service, so that the policies and the
     /// other runs of that service count.
     pub(super) fn widen_lease(

@@ -44,6 +44,7 @@ pub(crate) fn context() -> Context {
         undo: Default::default(),
         approved: None,
         is_built_in: false,
+        stays_within_service: false,
     }
 }
 

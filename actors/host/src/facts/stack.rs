@@ -125,6 +125,23 @@ async fn graph(facts: &Facts) -> Graph {
     graph
 }
 
+/// Returns the services of this host that neither need the target nor are needed by it.
+pub async fn independent(facts: &Facts) -> BTreeSet<ServiceName> {
+    let graph = Box::pin(graph(facts)).await;
+    let Some(own) = service_of(facts).filter(|name| graph.contains_key(name)) else {
+        return BTreeSet::new();
+    };
+
+    // The map does not show who needs the system's own services, such as a container engine.
+    let may_need = |user: &ServiceName, other: &ServiceName| {
+        let needs = deepest_first(&graph, user);
+        roles::is_system_unit(other.as_str()) || needs.contains(other) || needs.len() >= MAX_NEEDS
+    };
+    let is_independent =
+        |other: &&ServiceName| **other != own && !may_need(&own, other) && !may_need(other, &own);
+    graph.keys().filter(is_independent).cloned().collect()
+}
+
 /// Returns what a service needs, each after its own needs.
 fn deepest_first(graph: &Graph, top: &ServiceName) -> Vec<ServiceName> {
     fn visit<'a>(
