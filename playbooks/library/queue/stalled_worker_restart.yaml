@@ -1,10 +1,10 @@
 metadata:
   name: stalled_worker_restart
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Restart a worker that has done nothing for twice as long as its longest known job.
   description: >
-    A worker is alive and takes no jobs while its queue grows. It has not computed, written or logged for a minute,
-    and for twice as long as in any job that Hale has seen. Restarts its unit, program or container once.
+    A worker is alive and takes no jobs while its queue grows. It has not completed a job, computed or written for a
+    minute, and for twice as long as in any job that Hale has seen. Restarts its unit, program or container once.
   tags: [worker, queue, restart]
   ranked: false
   impact: routine
@@ -34,6 +34,12 @@ pre_execution_checks:
       facts.?health.?failure.orValue('') == 'stalled' && has(facts.stack) && facts.stack.loses_nothing &&
       facts.stack.all_work && facts.cause.restart != 'blocked'
     reason: It has gone on meanwhile.
+  - name: is_held_up
+    type: condition
+    fail_action: escalate
+    condition: >-
+      facts.worker.state != 'idle' || facts.worker.is_disconnected || facts.worker.broker_restarted
+    reason: It waits only for its broker or a timer, as at a rate limit, so a restart would free nothing.
   - name: awaits_no_database
     type: condition
     fail_action: escalate

@@ -78,7 +78,12 @@ impl Flow {
     pub(super) async fn prepare(&mut self, target: &Target) {
         if let Some(brokers) = &self.brokers {
             self.queues
-                .advance(target, &self.pids, &self.peers, brokers)
+                .advance(
+                    target,
+                    &self.pids,
+                    |port| self.peers.is_connected_to(port),
+                    brokers,
+                )
                 .await;
         }
     }
@@ -169,7 +174,9 @@ impl Flow {
         let limit = MAX_LOG_LINES.min(MAX_POLL_LINES - self.lines_read);
         for line in text.lines().rev().take(limit) {
             self.lines_read += 1;
-            self.queues.has_logged |= !is_request(line) && self.usual.messages.take(line);
+            if !is_request(line) {
+                self.usual.messages.take(line);
+            }
         }
     }
 
@@ -204,8 +211,8 @@ impl Flow {
             let hint = |sign: &Sign| Sign::hint(sign.evidence, &sign.text, Evidence::Lines);
             signs::replace(upstream, service, connections.iter().map(hint).collect());
         }
-        let backlog = self.queues.backlog.deviation();
-        let backlog = backlog.map(|text| Sign::deviation(Evidence::Backlog, text));
+        let backlog = self.queues.backlog.failure();
+        let backlog = backlog.map(|stall| Sign::deviation(Evidence::Backlog, stall.message));
         let own = [connections, lines, backlog].into_iter().flatten();
         signs::replace(service, service, own.collect());
     }

@@ -9,7 +9,6 @@ mod redis;
 pub use redis::RedisServer;
 
 use super::backlog::{Activity, Backlog};
-use super::peers::Peers;
 use crate::manager::Managed;
 use crate::proc::usage::Counters;
 use crate::{ReadError, Target, reading};
@@ -20,7 +19,6 @@ use tokio::task::JoinHandle;
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// A client of a broker that takes no jobs is examined ever more rarely.
 const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(600);
-const SAMPLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Heartbeats and timers take less than this share of a core, and fewer bytes of storage a second.
 const MAX_IDLE_CPU: f64 = 0.02;
 const MAX_IDLE_DISK_RATE: f64 = 4096.0;
@@ -28,8 +26,6 @@ const MAX_IDLE_DISK_RATE: f64 = 4096.0;
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     pub(super) backlog: Backlog,
-    /// Whether the service has logged work since the last sample.
-    pub(super) has_logged: bool,
     /// It is away while a sample is taken.
     sampler: Option<Box<Sampler>>,
     pending: Option<JoinHandle<(Box<Sampler>, Activity)>>,
@@ -50,14 +46,15 @@ struct Sampler {
 struct Worker {
     target: Target,
     pids: Vec<i32>,
-    has_logged: bool,
+    has_stalled: bool,
     /// The processes and their counters when they were last read.
     reading: Option<(Instant, Vec<i32>, Counters)>,
 }
 
 impl Worker {
-    /// Updates its processes, and returns whether they have done anything since the last call.
-    async fn has_worked(&mut self) -> Result<bool, ReadError> {
+    /// Updates its processes, and returns whether they have worked on a job since the last call.
+    /// After a stall that does not count, because a new process also computes while it starts.
+    async fn is_in_job(&mut self) -> Result<bool, ReadError> {
         if let Some(managed) = Managed::with_manager(&self.target) {
             self.pids = Box::pin(managed.pids()).await?;
         }
@@ -69,28 +66,26 @@ impl Worker {
         let counters = reading::scan("its processes", move || Counters::of(&pids)).await?;
 
         let reading = (Instant::now(), self.pids.clone(), counters);
-        let Some((at, pids, before)) = self.reading.replace(reading) else {
-            return Ok(self.has_logged);
-        };
-        let rate =
-            |now: u64, before| now.saturating_sub(before) as f64 / at.elapsed().as_secs_f64();
-        Ok(self.has_logged
-            || pids != self.pids
-            || rate(counters.cpu_ms, before.cpu_ms) > 1000.0 * MAX_IDLE_CPU
-            || rate(counters.disk_bytes, before.disk_bytes) > MAX_IDLE_DISK_RATE)
+        let earlier = self.reading.replace(reading).filter(|_| !self.has_stalled);
+        Ok(earlier.is_some_and(|(at, pids, before)| {
+            let rate = |now: u64, old| now.saturating_sub(old) as f64 / at.elapsed().as_secs_f64();
+            pids != self.pids
+                || rate(counters.cpu_ms, before.cpu_ms) > 1000.0 * MAX_IDLE_CPU
+                || rate(counters.disk_bytes, before.disk_bytes) > MAX_IDLE_DISK_RATE
+        }))
     }
 }
 
 impl Sampler {
     fn is_linked(&self) -> bool {
-        self.redis.is_linked() || self.rabbitmq.is_linked()
+        self.redis.server().is_some() || self.rabbitmq.is_linked()
     }
 
     async fn sample(&mut self, servers: &[RedisServer], uses_rabbitmq: bool) -> Option<Activity> {
         // Celery, for example, can take its jobs from RabbitMQ and keep their results in Redis.
         for server in servers.iter().filter(|_| !self.rabbitmq.is_linked()) {
             let activity = Box::pin(self.redis.sample(server, &mut self.worker)).await;
-            if self.redis.is_linked() {
+            if self.redis.server().is_some() {
                 return activity.ok();
             }
         }
@@ -105,7 +100,7 @@ impl Queues {
         &mut self,
         target: &Target,
         pids: &[i32],
-        peers: &Peers,
+        is_connected_to: impl Fn(u16) -> bool,
         servers: &[RedisServer],
     ) {
         if let Some(done) = self.pending.take_if(|pending| pending.is_finished())
@@ -121,20 +116,16 @@ impl Queues {
 
         // A worker stays linked to a broker whose connection it has lost.
         let mut sampler = self.sampler.take().unwrap_or_default();
-        let is_used = |server: &&RedisServer| match sampler.redis.is_linked() {
-            true => sampler.redis.is_linked_to(server),
-            false => server
-                .port()
-                .is_some_and(|port| peers.is_connected_to(port)),
+        let is_used = |server: &&RedisServer| match sampler.redis.server() {
+            Some(linked) => linked == server.server.address(),
+            None => server.port().is_some_and(&is_connected_to),
         };
         let servers = Vec::from_iter(servers.iter().filter(is_used).cloned());
-        let uses_rabbitmq = sampler.rabbitmq.is_linked()
-            || RABBITMQ_PORTS
-                .iter()
-                .any(|port| peers.is_connected_to(*port));
+        let uses_rabbitmq =
+            sampler.rabbitmq.is_linked() || RABBITMQ_PORTS.iter().copied().any(is_connected_to);
         if servers.is_empty() && !uses_rabbitmq {
             self.sampler = Some(sampler);
-            return self.backlog.record(Instant::now(), Activity::Unknown);
+            return;
         }
 
         self.search_interval = match self.is_linked {
@@ -144,20 +135,18 @@ impl Queues {
         self.due = Some(Instant::now() + self.search_interval);
         sampler.worker.target.clone_from(target);
         sampler.worker.pids = pids.to_vec();
-        sampler.worker.has_logged = std::mem::take(&mut self.has_logged);
+        sampler.worker.has_stalled = self.backlog.failure().is_some();
         self.pending = Some(tokio::spawn(Box::pin(async move {
             let sample = Box::pin(sampler.sample(&servers, uses_rabbitmq));
-            let activity = tokio::time::timeout(SAMPLE_TIMEOUT, sample).await;
-            (
-                sampler,
-                activity.ok().flatten().unwrap_or(Activity::Unknown),
-            )
+            let activity = tokio::time::timeout(SAMPLE_INTERVAL, sample).await;
+            let activity = activity.ok().flatten().unwrap_or(Activity::Unknown);
+            (sampler, activity)
         })));
     }
 
-    /// Records that the service has a new main process, which shows nothing about long jobs.
+    /// Records that the service has a new main process.
     pub(super) fn restart(&mut self) {
-        self.backlog.record(Instant::now(), Activity::Unknown);
+        self.backlog.restart();
         self.due = None;
         self.search_interval = Duration::ZERO;
     }

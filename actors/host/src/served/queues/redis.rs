@@ -1,12 +1,12 @@
 //! Links a worker to a Redis database by `CLIENT LIST`, and reads the lengths of what may be its queues.
 //!
 //! Redis does not say which keys a client waits for. It does show that a healthy worker waits, so the
-//! keys are searched only once it has stopped to. No command reads a job.
+//! keys are searched only once it has stopped to. No job leaves the server.
 
-use super::Worker;
+use super::{SAMPLE_INTERVAL, Worker};
 use crate::clients::redis::{Connection, Server};
 use crate::proc::{self, net};
-use crate::served::backlog::{Activity, Lengths};
+use crate::served::backlog::{Activity, ByName, Queue};
 use crate::{address, reading};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +19,9 @@ const MAX_DESCRIPTORS: usize = 1024;
 const SCAN_COUNT: &str = "1000";
 const MAX_SCANS: usize = 20;
 const MAX_KEYS: usize = 100;
-/// A consumer that polls has asked this recently.
-const MAX_IDLE_SECONDS: u64 = 10;
+/// Returns the digests of a list's first and last element.
+const READ_ENDS: &str = "local function at(index) \
+    return redis.sha1hex(redis.call('LINDEX', KEYS[1], index) or '') end return {at(0), at(-1)}";
 
 /// The commands that take a job, and the types in which jobs then wait. BullMQ waits for a marker in a
 /// sorted set, and keeps its jobs in a list.
@@ -63,7 +64,9 @@ struct Consumer {
     address: SocketAddr,
     database: String,
     types: &'static [&'static str],
-    is_waiting: bool,
+    is_blocked: bool,
+    /// Whether it has asked for a job since the last sample.
+    has_asked: bool,
 }
 
 fn canonical(address: SocketAddr) -> SocketAddr {
@@ -76,12 +79,12 @@ fn consumer(line: &str) -> Option<Consumer> {
     let command = *fields.get("cmd")?;
     let is_listed = |commands: &str| commands.split(' ').any(|one| one == command);
     let (_, types) = CONSUMERS.iter().find(|(commands, _)| is_listed(commands))?;
-    let is_blocked = fields.get("flags")?.contains('b');
     Some(Consumer {
         address: canonical(fields.get("addr")?.parse().ok()?),
         database: (*fields.get("db")?).to_owned(),
         types,
-        is_waiting: is_blocked || fields.get("idle")?.parse::<u64>().ok()? <= MAX_IDLE_SECONDS,
+        is_blocked: fields.get("flags")?.contains('b'),
+        has_asked: fields.get("idle")?.parse::<u64>().ok()? < SAMPLE_INTERVAL.as_secs(),
     })
 }
 
@@ -92,13 +95,9 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn is_linked(&self) -> bool {
-        self.known.is_some()
-    }
-
-    pub(super) fn is_linked_to(&self, redis: &RedisServer) -> bool {
-        let known = self.known.as_ref();
-        known.is_some_and(|(address, _)| address == redis.server.address())
+    /// Returns the address of the server from which the worker takes its jobs.
+    pub(super) fn server(&self) -> Option<&str> {
+        self.known.as_ref().map(|(address, _)| address.as_str())
     }
 
     pub(super) async fn sample(
@@ -111,12 +110,10 @@ impl Link {
         let lines = list.as_str().unwrap_or_default().lines();
         let consumers = Vec::from_iter(lines.filter_map(consumer));
 
-        // The usual case needs no list of sockets.
+        // A connection that asks again has completed its job. This usual case needs no list of sockets.
         let known = self.known.as_ref().map(|(_, consumer)| consumer.address);
-        if consumers
-            .iter()
-            .any(|one| one.is_waiting && Some(one.address) == known)
-        {
+        let same = consumers.iter().find(|one| Some(one.address) == known);
+        if same.is_some_and(|one| one.is_blocked || one.has_asked) {
             worker.reading = None;
             return Ok(Activity::Ready);
         }
@@ -124,20 +121,18 @@ impl Link {
             return Ok(Activity::Unknown);
         }
 
-        let has_worked = worker.has_worked().await.map_err(io::Error::other)?;
+        let mut is_ready = worker.is_in_job().await.map_err(io::Error::other)?;
         let addresses = local_addresses(worker.pids.clone()).await?;
-        let own = consumers
-            .into_iter()
-            .filter(|one| addresses.contains(&one.address));
-        let own = own.max_by_key(|one| one.is_waiting);
-        let is_waiting = own.as_ref().is_some_and(|one| one.is_waiting);
-        if let Some(own) = own {
-            self.known = Some((redis.server.address().to_owned(), own));
+        let own = consumers.iter().filter(|c| addresses.contains(&c.address));
+        if let Some(own) = own.max_by_key(|one| (one.is_blocked, one.has_asked)) {
+            // After a stall, a new process may only have taken the same job again.
+            is_ready |= own.is_blocked || own.has_asked && !worker.has_stalled;
+            self.known = Some((redis.server.address().to_owned(), own.clone()));
         }
         match &self.known {
             None => Ok(Activity::Unknown),
-            Some(_) if is_waiting || has_worked => Ok(Activity::Ready),
-            Some((_, own)) => lengths(&mut connection, own).await.map(Activity::IdleAmong),
+            Some(_) if is_ready => Ok(Activity::Ready),
+            Some((_, own)) => queues(&mut connection, own).await.map(Activity::IdleAmong),
         }
     }
 }
@@ -159,22 +154,27 @@ async fn local_addresses(pids: Vec<i32>) -> io::Result<BTreeSet<SocketAddr>> {
         .map_err(io::Error::other)
 }
 
-async fn lengths(connection: &mut Connection, consumer: &Consumer) -> io::Result<Lengths> {
-    connection
-        .send(&["SELECT", consumer.database.as_str()])
-        .await?;
-    let mut lengths = Lengths::new();
+async fn queues(connection: &mut Connection, consumer: &Consumer) -> io::Result<ByName> {
+    connection.send(&["SELECT", &consumer.database]).await?;
+    let mut queues = ByName::new();
     for kind in consumer.types {
         for key in keys(connection, kind).await? {
             let length = match *kind {
-                "list" => connection.send(&["LLEN", key.as_str()]).await?.as_u64(),
-                "zset" => connection.send(&["ZCARD", key.as_str()]).await?.as_u64(),
-                _ => lag(&connection.send(&["XINFO", "GROUPS", key.as_str()]).await?),
+                "list" => connection.send(&["LLEN", &key]).await?.as_u64(),
+                "zset" => connection.send(&["ZCARD", &key]).await?.as_u64(),
+                _ => lag(&connection.send(&["XINFO", "GROUPS", &key]).await?),
             };
-            lengths.extend(length.map(|length| (key, length)));
+
+            // A login may not be allowed to run scripts. The length must then suffice.
+            let ends = match *kind {
+                "list" => connection.send(&["EVAL", READ_ENDS, "1", &key]).await.ok(),
+                _ => None,
+            };
+            let ends = ends.and_then(|ends| serde_json::from_value(ends).ok());
+            queues.extend(length.map(|length| (key, Queue { length, ends })));
         }
     }
-    Ok(lengths)
+    Ok(queues)
 }
 
 async fn keys(connection: &mut Connection, kind: &str) -> io::Result<BTreeSet<String>> {
@@ -219,7 +219,7 @@ mod tests {
                 "id=7 addr=127.0.0.1:40000 laddr=127.0.0.1:6379 fd=8 name= age=90 idle={idle} \
                  flags={flags} db=2 sub=0 cmd={command} user=default"
             );
-            consumer(&line).map(|consumer| consumer.is_waiting)
+            consumer(&line).map(|consumer| consumer.is_blocked || consumer.has_asked)
         };
         assert_eq!(waits(80, "b", "brpop"), Some(true));
         assert_eq!(waits(3, "N", "lpop"), Some(true));
