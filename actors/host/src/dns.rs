@@ -1,4 +1,4 @@
-//! Sends one DNS query over UDP (RFC 1035, section 4).
+//! Sends one DNS query over UDP or TCP (RFC 1035, section 4).
 
 use crate::ReadError;
 use hickory_proto::ProtoError;
@@ -7,6 +7,7 @@ use hickory_proto::rr::{DNSClass, Name, RecordType};
 use serde::Serialize;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UdpSocket;
 
 const ATTEMPTS: usize = 2;
@@ -48,6 +49,11 @@ impl<'a> Question<'a> {
         Self(name, RecordType::AAAA, DNSClass::IN)
     }
 
+    /// Asks for the start of a zone, which only a server that has loaded the zone can give.
+    pub(crate) fn zone(name: &'a str) -> Self {
+        Self(name, RecordType::SOA, DNSClass::IN)
+    }
+
     fn encode(self) -> Result<Vec<u8>, ProtoError> {
         let Self(name, kind, class) = self;
         let labels = name.trim_end_matches('.').split('.').map(str::as_bytes);
@@ -85,6 +91,24 @@ pub(crate) async fn send(
         }
     }
     Ok((Status::NoResponse, vec![]))
+}
+
+/// Returns the outcome on a TCP connection, where each message follows its length.
+pub(crate) async fn send_on(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    question: Question<'_>,
+) -> std::io::Result<Status> {
+    let message = question.encode().map_err(std::io::Error::other)?;
+    let length = (message.len() as u16).to_be_bytes();
+    stream.write_all(&[&length[..], &message].concat()).await?;
+
+    let receive = async {
+        let mut response = vec![0; stream.read_u16().await?.into()];
+        stream.read_exact(&mut response).await?;
+        Ok(decode(&response).map_or(Status::NoResponse, |(status, _)| status))
+    };
+    let received = tokio::time::timeout(ATTEMPT_TIMEOUT * ATTEMPTS as u32, receive).await;
+    received.unwrap_or(Ok(Status::NoResponse))
 }
 
 pub(super) fn decode(response: &[u8]) -> Option<(Status, Vec<IpAddr>)> {

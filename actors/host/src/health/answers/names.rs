@@ -1,18 +1,26 @@
-//! Finds the names of the host's web sites. With another name, a probe would reach a default page,
-//! or make the application log an error.
+//! Finds the names of the host's web sites and DNS zones. With another name, a probe would reach a
+//! default page, or make the application log an error.
 
 use super::protocols::Address;
 use crate::proc::Process;
 use crate::{path, proxy_config};
 use std::path::PathBuf;
 
-/// The directories with the sites of each web server.
-const DIRECTORIES: [(&str, &str); 5] = [
+/// The files and directories with the sites or zones of each server.
+const PLACES: [(&str, &str); 13] = [
     ("nginx", "/etc/nginx/sites-enabled"),
     ("nginx", "/etc/nginx/conf.d"),
+    ("nginx", "/etc/nginx/nginx.conf"),
     ("apache2", "/etc/apache2/sites-enabled"),
     ("httpd", "/etc/httpd/conf.d"),
     ("caddy", "/etc/caddy"),
+    ("named", "/etc/bind/named.conf.local"),
+    ("named", "/etc/bind/named.conf"),
+    ("named", "/etc/named.conf"),
+    ("nsd", "/etc/nsd/nsd.conf"),
+    ("nsd", "/etc/nsd/nsd.conf.d"),
+    ("knotd", "/etc/knot/knot.conf"),
+    ("coredns", "/etc/coredns/Corefile"),
 ];
 /// The limit for each directory.
 const MAX_FILES: usize = 64;
@@ -23,12 +31,15 @@ const MAX_NAME_BYTES: usize = 253;
 /// addresses. This blocks.
 pub(super) fn of(processes: &[Process], addresses: &[Address]) -> Vec<String> {
     read(|server, text| {
-        processes.iter().any(|process| process.name == server)
+        // NSD appends its role to the name of each process.
+        processes
+            .iter()
+            .any(|process| process.name.split(':').next() == Some(server))
             || addresses.iter().any(|address| forwards_to(text, address))
     })
 }
 
-/// Returns whether any site has a name. This blocks.
+/// Returns whether any site or zone has a name. This blocks.
 pub(super) fn exists(name: &str) -> bool {
     let names = read(|_, text| parse(text).iter().any(|known| known == name));
     !names.is_empty()
@@ -37,9 +48,11 @@ pub(super) fn exists(name: &str) -> bool {
 /// Returns the names in the files that are wanted, given their server and their text.
 fn read(is_wanted: impl Fn(&str, &str) -> bool) -> Vec<String> {
     let mut names = vec![];
-    for (server, directory) in DIRECTORIES {
-        let listed = path::list(directory).into_iter().flatten();
-        let mut files: Vec<PathBuf> = listed.take(MAX_FILES).collect();
+    for (server, place) in PLACES {
+        let mut files = match path::list(place) {
+            Ok(listed) => listed.take(MAX_FILES).collect(),
+            Err(_) => vec![PathBuf::from(place)],
+        };
         files.sort();
 
         let texts = files.iter().map(|file| proxy_config::read(file));
@@ -64,7 +77,7 @@ fn forwards_to(text: &str, address: &Address) -> bool {
     })
 }
 
-/// Returns the literal names in a configuration of nginx, Apache or Caddy.
+/// Returns the literal names in the configuration of one of these servers.
 pub(super) fn parse(text: &str) -> Vec<String> {
     let mut names = vec![];
     for line in text.lines() {
@@ -77,11 +90,16 @@ pub(super) fn parse(text: &str) -> Vec<String> {
             let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
             let listed = match words.as_slice() {
                 ["server_name" | "servername" | "serveralias", listed @ ..] => listed,
+                // nginx has a directive of the same name, without quotes.
+                ["zone", zone, ..] if zone.starts_with('"') => &words[1..2],
+                ["name:", zone @ ..] | ["-", "domain:", zone @ ..] => zone,
                 all if is_caddy_site && all.iter().all(|word| is_name(word)) => all,
                 _ => &[],
             };
-            let literal = listed.iter().filter(|word| is_name(word));
-            names.extend(literal.map(|name| (*name).to_owned()));
+            let bare = listed
+                .iter()
+                .map(|word| word.trim_matches('"').trim_end_matches('.'));
+            names.extend(bare.filter(|word| is_name(word)).map(str::to_owned));
         }
     }
     names
@@ -108,6 +126,13 @@ mod tests {
         assert!(forwards_to(text, &port(8000)) && !forwards_to(text, &port(800)));
         assert!(forwards_to(text, &Address::Unix("/run/a.sock".into())));
         assert!(!forwards_to(text, &Address::Unix("/run/b.sock".into())));
+    }
+
+    #[test]
+    fn the_zones_of_dns_servers_are_found() {
+        let text = "zone \"a.test\" IN { file \"db.a\"; };\n// zone \"old.test\" {\nzone \".\" {\n\
+            zone pool.internal 64k;\nzone:\n  name: \"b.test.\"\n  - domain: c.test\nd.test {\n";
+        assert_eq!(parse(text), ["a.test", "b.test", "c.test", "d.test"]);
     }
 
     #[test]

@@ -5,10 +5,11 @@ use hale_model::products::{self, roles};
 use std::ops::RangeInclusive;
 
 /// The registered ports of the protocols that Hale speaks, and whether they begin with TLS.
-const SPOKEN: [(u16, Protocol, bool); 16] = [
+const SPOKEN: [(u16, Protocol, bool); 17] = [
     (21, Protocol::Ftp, false),
     (22, Protocol::Ssh, false),
     (25, Protocol::Smtp, false),
+    (53, Protocol::Dns, false),
     (80, Protocol::Http, false),
     (110, Protocol::Pop3, false),
     (143, Protocol::Imap, false),

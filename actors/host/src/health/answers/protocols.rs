@@ -147,9 +147,9 @@ impl Exchange {
     }
 
     async fn converse(&self) -> Result<Answer, Failure> {
-        match (self.question.protocol, &self.address) {
-            (Protocol::Http, _) => Box::pin(http::run(self)).await,
-            (Protocol::Dns, Address::Udp(server)) => dns::run(*server, &self.question.name).await,
+        match self.question.protocol {
+            Protocol::Http => Box::pin(http::run(self)).await,
+            Protocol::Dns => Box::pin(dns::run(&self.address, &self.question.name)).await,
             _ => Box::pin(self.over(self.open().await?)).await,
         }
     }

@@ -288,6 +288,31 @@ async fn a_resolver_fails_once_it_cannot_answer_what_it_could() {
 }
 
 #[tokio::test]
+async fn a_dns_server_is_asked_over_tcp_too() {
+    use tokio::io::AsyncReadExt;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let exchange = protocols::Exchange {
+        address: Address::Tcp(listener.local_addr().unwrap()),
+        question: Question::new(Protocol::Dns, false),
+        usual: None,
+        context: Arc::default(),
+    };
+    let serve = async {
+        let (mut client, _) = listener.accept().await.unwrap();
+        let mut query = vec![0; client.read_u16().await.unwrap().into()];
+        client.read_exact(&mut query).await.unwrap();
+        query[2] |= 0x80;
+        client.write_u16(query.len() as u16).await.unwrap();
+        client.write_all(&query).await.unwrap();
+    };
+    assert!(tokio::join!(exchange.run(PATIENCE), serve).0.is_ok());
+
+    // The listener is still open, but no longer accepts.
+    let failure = exchange.run(PATIENCE).await.unwrap_err();
+    assert_eq!(failure.kind, FailureKind::Timeout);
+}
+
+#[tokio::test]
 async fn a_resolver_fails_once_only_its_cache_answers() {
     const SERVFAIL: u8 = 2;
     const NXDOMAIN: u8 = 3;
