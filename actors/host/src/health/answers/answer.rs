@@ -24,7 +24,7 @@ pub(super) struct Answer {
     /// Whether `leads_to` is new and does not resolve.
     #[serde(skip)]
     pub(super) is_dead_end: bool,
-    /// Whether it demands a client certificate.
+    /// Whether it runs but does not admit the probe, such as for lack of a client certificate.
     #[serde(skip)]
     pub(super) is_locked: bool,
     /// Whether it complains that the request was not encrypted.

@@ -225,6 +225,29 @@ async fn a_mail_server_must_keep_what_it_offered_and_is_sent_no_recipient() {
 }
 
 #[tokio::test]
+async fn an_ssh_server_that_penalizes_this_host_still_runs() {
+    let rejected = Some(FailureKind::Rejected);
+    for (line, expected) in [
+        ("Not allowed at this time\r\n", None),
+        ("Exceeded MaxStartups\r\n", rejected),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let exchange = protocols::Exchange {
+            address: Address::Tcp(listener.local_addr().unwrap()),
+            question: Question::new(Protocol::Ssh, false),
+            usual: None,
+            context: Arc::default(),
+        };
+        let serve = async {
+            let (mut client, _) = listener.accept().await.unwrap();
+            client.write_all(line.as_bytes()).await.unwrap();
+        };
+        let (result, ()) = tokio::join!(exchange.run(PATIENCE), serve);
+        assert_eq!(result.err().map(|failure| failure.kind), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_failed_switch_to_tls_is_found_in_each_protocol() {
     for (name, greeting, features, switch, refusal) in [
         (

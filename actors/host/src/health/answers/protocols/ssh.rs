@@ -7,6 +7,8 @@ use crate::health::{Failure, FailureKind};
 /// an error for a client that leaves without them.
 pub(super) const FAREWELL: &[u8] =
     b"SSH-2.0-hale\r\n\0\0\0\x14\x06\x01\0\0\0\x0b\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
+/// OpenSSH 9.8 and later send this to an address whose logins have failed, and serve all others.
+const PENALTY: &str = "Not allowed at this time";
 
 pub(super) async fn run(dialog: &mut Dialog) -> Result<(), Failure> {
     let mut line = dialog.line().await?;
@@ -15,6 +17,7 @@ pub(super) async fn run(dialog: &mut Dialog) -> Result<(), Failure> {
     while !line.starts_with("SSH-") {
         let turned_away = refusal("a connection", &line).message;
         let next = dialog.line().await;
+        dialog.answer.is_locked = next.is_err() && line == PENALTY;
         line = next.map_err(|_| Failure::new(FailureKind::Rejected, turned_away))?;
     }
 
