@@ -112,11 +112,14 @@ impl Dialog {
         self.reply().await
     }
 
-    /// Performs the TLS handshake.
+    /// Performs the TLS handshake. A server that demands a certificate leaves the dialog closed.
     pub(super) async fn secure(&mut self, exchange: &Exchange) -> Result<(), Failure> {
         let closed: Box<dyn Stream> = Box::new(tokio::io::empty());
         let plain = std::mem::replace(&mut self.stream, BufReader::new(closed));
-        let (stream, chain) = tls::handshake(plain.into_inner(), exchange).await?;
+        let Some((stream, chain)) = tls::handshake(plain.into_inner(), exchange).await? else {
+            self.answer.is_locked = true;
+            return Ok(());
+        };
         self.stream = BufReader::new(stream);
         self.answer.chain = Some(chain);
         Ok(())

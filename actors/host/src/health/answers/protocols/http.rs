@@ -145,6 +145,9 @@ async fn get(mut dialog: Dialog, url: &Url, cookies: &[String]) -> Result<Page, 
         location: None,
         cookies: vec![],
     };
+    if page.answer.is_locked {
+        return Ok(page);
+    }
 
     let mut response = Response::new(Box::new(dialog.stream), false);
     let status = match response.start().await {

@@ -8,21 +8,48 @@ use crate::health::{Failure, FailureKind};
 use crate::tls::x509::X509;
 use crate::tls::{self, unverified};
 use hale_model::Digest;
+use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{AlertDescription, Error};
+use rustls::sign::CertifiedKey;
+use rustls::{AlertDescription, Error, SignatureScheme};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_rustls::TlsConnector;
 
+/// Has no certificate, and records whether the server has asked for one.
+#[derive(Debug, Default)]
+struct NoCertificate(AtomicBool);
+
+impl ResolvesClientCert for NoCertificate {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.0.store(true, Ordering::Relaxed);
+        None
+    }
+
+    fn has_certs(&self) -> bool {
+        false
+    }
+}
+
+/// Performs the handshake. Returns `None` if the server has ended it for lack of a client certificate.
 pub(super) async fn handshake(
     stream: Box<dyn Stream>,
     exchange: &Exchange,
-) -> Result<(Box<dyn Stream>, Chain), Failure> {
+) -> Result<Option<(Box<dyn Stream>, Chain)>, Failure> {
     let name = exchange.question.name.as_str();
     let server = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-    let connector = TlsConnector::from(Arc::new(unverified::config()?));
+    let certificate = Arc::new(NoCertificate::default());
+    let mut config = unverified::config()?;
+    config.client_auth_cert_resolver = Arc::<NoCertificate>::clone(&certificate);
+    let connector = TlsConnector::from(Arc::new(config));
 
+    // A server of TLS 1.2 refuses within the handshake, and not with an alert of its own (RFC 5246
+    // section 7.4.6).
     let stream = Box::pin(connector.connect(server, stream)).await;
+    if stream.is_err() && certificate.0.load(Ordering::Relaxed) {
+        return Ok(None);
+    }
     let stream = stream.map_err(|error| match cause(&error) {
         // rustls calls such a message corrupt, which a guard would take for damaged data.
         Some(Error::InvalidMessage(_)) => failure("it does not answer in TLS"),
@@ -40,7 +67,7 @@ pub(super) async fn handshake(
         .as_ref()
         .and_then(|usual| usual.chain.as_ref());
     let chain = describe(presented, name, usual);
-    Ok((Box::new(stream), chain))
+    Ok(Some((Box::new(stream), chain)))
 }
 
 pub(super) fn failure(why: &str) -> Failure {
@@ -48,7 +75,7 @@ pub(super) fn failure(why: &str) -> Failure {
     Failure::new(FailureKind::Handshake, message)
 }
 
-/// Returns whether a server has ended a connection because the client has no certificate.
+/// Returns whether a server of TLS 1.3 has ended a connection because the client has no certificate.
 pub(super) fn demands_certificate(error: &io::Error) -> bool {
     use AlertDescription::{BadCertificate, CertificateRequired};
     matches!(
