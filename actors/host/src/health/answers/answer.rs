@@ -21,6 +21,8 @@ pub(super) struct Answer {
     pub(super) chain: Option<Chain>,
     /// Whether the probe loads the server or leaves an error in its log, so that it needs a reason.
     pub(super) is_costly: bool,
+    /// Whether a connection must begin with the header of the PROXY protocol.
+    pub(super) needs_proxy_header: bool,
     /// Whether `leads_to` is new and does not resolve.
     #[serde(skip)]
     pub(super) is_dead_end: bool,

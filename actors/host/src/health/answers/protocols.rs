@@ -128,6 +128,9 @@ pub(super) struct Context {
     pub(super) accounts: Vec<u32>,
 }
 
+/// The header of a health check in version 2 of HAProxy's PROXY protocol: the command `LOCAL`.
+const PROXY_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
+
 #[derive(Debug, Clone)]
 pub(super) struct Exchange {
     pub(super) address: Address,
@@ -141,17 +144,52 @@ impl Exchange {
     /// Asks the question. After the timeout the exchange continues, so that it ends in order.
     pub(super) async fn run(&self, timeout: Duration) -> Result<Answer, Failure> {
         let own = self.clone();
-        let exchange = linger::complete(Box::pin(async move { own.converse().await }));
+        let exchange = linger::complete(Box::pin(async move { own.adapt().await }));
         let result = tokio::time::timeout(timeout, exchange).await;
         result.unwrap_or_else(|_| Err(Failure::timeout(timeout)))
     }
 
+    /// Asks as usual. If a server that used to answer now drops the probe, asks again with the PROXY
+    /// header. Once the server has needed that, asks again without it.
+    async fn adapt(mut self) -> Result<Answer, Failure> {
+        use FailureKind::{Handshake, NotHttp, Reset};
+        let had_header = self.needs_proxy_header();
+        let first = self.converse().await;
+        let is_misunderstood = match &first {
+            Ok(answer) => had_header && answer.status == Some(400),
+            Err(failure) => matches!(failure.kind, Handshake | NotHttp | Reset),
+        };
+
+        // A server that speaks first waits for the header, and does not drop a probe without it.
+        let may_retry =
+            is_misunderstood && (self.question.is_tls || self.question.protocol == Protocol::Http);
+        let Some(usual) = self.usual.as_mut().filter(|_| may_retry) else {
+            return first;
+        };
+
+        // A server that does not know the header responds to it with status 400.
+        usual.needs_proxy_header = !had_header;
+        match self.converse().await {
+            Ok(answer) if answer.status != Some(400) => Ok(answer),
+            _ => first,
+        }
+    }
+
+    fn needs_proxy_header(&self) -> bool {
+        let usual = self.usual.as_ref();
+        usual.is_some_and(|usual| usual.needs_proxy_header)
+    }
+
     async fn converse(&self) -> Result<Answer, Failure> {
-        match self.question.protocol {
+        let answer = match self.question.protocol {
             Protocol::Http => Box::pin(http::run(self)).await,
             Protocol::Dns => Box::pin(dns::run(&self.address, &self.question.name)).await,
             _ => Box::pin(self.over(self.open().await?)).await,
-        }
+        };
+        Ok(Answer {
+            needs_proxy_header: self.needs_proxy_header(),
+            ..answer?
+        })
     }
 
     /// Holds the dialog of a protocol in which the server speaks first.
@@ -177,6 +215,9 @@ impl Exchange {
     /// Connects, and performs the handshake if the connection begins with one.
     async fn open(&self) -> Result<Dialog, Failure> {
         let mut dialog = Dialog::new(self.connect().await?);
+        if self.needs_proxy_header() {
+            dialog.send(PROXY_HEADER).await?;
+        }
         if self.question.is_tls {
             Box::pin(dialog.secure(self)).await?;
         }
