@@ -40,13 +40,28 @@ pub fn activity(view: &IncidentView, story: &[TimelineEvent]) -> Activity {
     if let Some(end) = end.filter(|end| !is_open && end.detail["recovered"] == false) {
         return Activity::Closed(end.detail["doubt"].as_str().unwrap_or(&end.text).to_owned());
     }
+
+    // A run that could not start may be unable to record that too, as on a full disk.
+    let progress = [
+        Stage::Confident,
+        Stage::Answered,
+        Stage::Leased,
+        Stage::Recorded,
+    ]
+    .map(last);
+    let refusal =
+        last(Stage::Escalated).filter(|at| progress.iter().all(|other| *other < Some(*at)));
+    let running = |playbook: &PlaybookName| match refusal.and_then(|at| story.get(at)) {
+        Some(refusal) => Activity::Declined(refusal.text.clone()),
+        None => Activity::Running(playbook.clone()),
+    };
     if let Some(run) = &view.execution {
-        return Activity::Running(run.playbook.clone());
+        return running(&run.playbook);
     }
     match view.approval.as_ref().filter(|_| is_open) {
         Some(a) if a.is_pending() => return Activity::of_review(&a.id, &a.playbook, &a.review),
         Some(a) if a.state == ApprovalState::Approved => {
-            return Activity::Running(a.playbook.clone());
+            return running(&a.playbook);
         }
         _ => {}
     }
@@ -57,7 +72,10 @@ pub fn activity(view: &IncidentView, story: &[TimelineEvent]) -> Activity {
         (Some(outcome), _) if !is_superseded && !is_held => {
             ending(view, outcome, recorded.and_then(|at| story.get(at)))
         }
-        (_, Some(decision)) => Activity::of_decision(decision),
+        (_, Some(decision)) => match Activity::of_decision(decision) {
+            Activity::Running(playbook) => running(&playbook),
+            other => other,
+        },
         _ if view.recorded.is_some() => Activity::Declined("no outcome is recorded".into()),
         _ => Activity::Diagnosing,
     }

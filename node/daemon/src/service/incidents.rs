@@ -169,7 +169,11 @@ impl NodeState {
             .as_ref()
             .and_then(|a| a.review.reasons.withdrawal.as_deref());
         view.briefing.get_or_insert_with(|| {
-            Briefing::of(&view.incident, &activity).with_withdrawal(&view.incident, act)
+            let mut briefing = Briefing::of(&view.incident, &activity);
+            if view.execution.is_some() && !has_lease {
+                briefing.mark_preparing(&activity);
+            }
+            briefing.with_withdrawal(&view.incident, act)
         });
         Ok(view)
     }
