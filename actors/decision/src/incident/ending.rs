@@ -1,7 +1,9 @@
 //! Ends the incidents whose harm is over or whose signals have stopped.
 
 use super::{Change, Correlator, Open, Quiet};
-use hale_model::{Event, Incident, IncidentId, IncidentState, Level, Observed, Timestamp};
+use hale_model::{
+    Event, EventSource, Incident, IncidentId, IncidentState, Level, Observed, Timestamp,
+};
 
 impl Correlator {
     pub(super) fn end_quiet(
@@ -17,7 +19,7 @@ impl Correlator {
             open.recovery.observe(&open.incident, observed);
             open.observe_relief(now, observed);
             let is_quiet = open.active.is_empty() && open.errors(observed).next().is_none();
-            let is_from_sensor = |e: &Event| e.source == hale_model::EventSource::Sensor;
+            let is_from_sensor = |e: &Event| e.source == EventSource::Sensor;
             // An extra cycle does not read the sensors, so their silence in it means nothing.
             let is_blind = observed.is_extra && open.incident.events.iter().any(is_from_sensor);
             open.quiet_rounds = if is_quiet {
@@ -43,9 +45,14 @@ impl Correlator {
             let quiet = open.note_quiet(now, has_stopped, observed);
             if quiet.is_some_and(|quiet| may_end(&open.incident.id, &quiet)) {
                 self.memory.ended(&open.incident, open.cause, now);
+
+                // Its lines must not open it again, but those of another fault open their own.
+                let new = open.errors_of_new_process(&self.recent);
+                let is_new = |e: &Event| e.source == EventSource::Log && new.contains(&e.template);
+                open.incident.events.retain(|event| !is_new(event));
+                self.recent
+                    .retain(|(of, event)| *of != open.subject || is_new(event));
                 self.leftovers.add(now, &open);
-                // Its lines must not open it again.
-                self.recent.retain(|(of, _)| *of != open.subject);
                 changes.push(Change::Resolved(open.ended(now)));
             } else {
                 still_open.push(open);
@@ -93,5 +100,49 @@ impl Open {
             updated_at: now,
             ..self.incident
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::incident::tests::{at, cycle, line};
+    use crate::incident::{Correlator, Settings};
+    use hale_model::{Event, EventKind, EventSource, Level, Observed};
+    use serde_json::json;
+
+    /// Fails a check from second 10 to 30, with errors at these seconds. Returns whether an
+    /// incident is open at second 60.
+    fn is_open_after(errors: &[i64]) -> bool {
+        let mut correlator = Correlator::new(Settings::default());
+        for second in 0..=60 {
+            let is_down = (10..30).contains(&second);
+            let failure = Event {
+                source: EventSource::Health,
+                kind: EventKind::HealthCheckFailed,
+                origin: "shop-http".into(),
+                ..line(Some("shop"), Level::Error, "it fails", 1)
+            };
+            let error = line(Some("shop"), Level::Error, "its database is corrupt", 3);
+            let events = [(is_down, failure), (errors.contains(&second), error)].into_iter();
+            let events = events.filter(|(applies, _)| *applies);
+            let events = Vec::from_iter(events.map(|(_, e)| Event {
+                at: at(second),
+                ..e
+            }));
+
+            let observed = Observed {
+                snapshot: json!({"metrics": {"health": {"up": {"shop-http": u8::from(!is_down)}}}}),
+                ..cycle(second, &[], &events)
+            };
+            correlator.on(observed.at, &observed);
+        }
+        correlator.open().next().is_some()
+    }
+
+    #[test]
+    fn the_errors_with_which_a_service_returns_get_an_incident_of_their_own() {
+        assert!(is_open_after(&[29]));
+        assert!(!is_open_after(&[]));
+        assert!(!is_open_after(&[12, 29]), "they belong to the outage");
     }
 }

@@ -1,8 +1,11 @@
 //! Decides when the harm of an incident is over, whatever deviations trail it.
 
-use super::{Correlator, Open};
-use hale_model::{EventSource, IncidentId, Observed, Symptom, SymptomKind, Timestamp};
+use super::{Correlator, Open, Subject};
+use hale_model::{
+    Event, EventSource, IncidentId, Level, Observed, Symptom, SymptomKind, Timestamp,
+};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Harm must be absent for this long, unless a run has verified its end.
@@ -120,6 +123,32 @@ impl Open {
         if relief.is_verified() || now.since(healthy_since) >= period && !relief.is_pausing() {
             relief.recovered_at.get_or_insert(now);
         }
+    }
+
+    /// Returns the templates of the errors that began only as the harm ended, as those do with which
+    /// a service comes back from a restart. Its return does not show that their cause is gone. After
+    /// a run, such errors count toward a relapse instead.
+    pub(super) fn errors_of_new_process(
+        &self,
+        recent: &VecDeque<(Subject, Event)>,
+    ) -> BTreeSet<String> {
+        let harm = self
+            .incident
+            .symptoms
+            .iter()
+            .filter(|s| s.is_measured_harm());
+        let ends = harm.filter_map(|s| Some(s.ended_at?.minus(STABLE_PERIOD).max(s.since)));
+        let Some(since) = ends.max().filter(|_| self.relief.verified_at.is_none()) else {
+            return BTreeSet::new();
+        };
+
+        let errors = recent.iter().filter(|(of, event)| {
+            *of == self.subject && event.source == EventSource::Log && event.level >= Level::Error
+        });
+        let (later, earlier): (Vec<_>, Vec<_>) = errors.partition(|(_, event)| event.at > since);
+        let templates = later.into_iter().map(|(_, event)| event.template.clone());
+        let is_new = |template: &String| earlier.iter().all(|(_, old)| old.template != *template);
+        templates.filter(is_new).collect()
     }
 
     /// Returns whether the harm is over, errors have stopped, and only deviations remain.
