@@ -49,7 +49,7 @@ async fn remove_independent(attempt: &Attempt<'_>, leases: &mut Vec<Lease>) {
         return;
     }
 
-    let facts = crate::facts::about(attempt.env, &attempt.tools.clients);
+    let facts = crate::facts::about(attempt.env, &attempt.tools.resources);
     let independent = hale_host::facts::stack::independent(&facts).await;
     leases.retain(|lease| {
         let service = lease.scope.service();
