@@ -161,11 +161,18 @@ impl Running {
         of_process.or_else(|| self.time("InactiveExit"))
     }
 
-    /// Returns whether a change is only a file that the unit's own start has written again, such as a
-    /// copy in a chroot. Its content must be unknown and its size the same, because a start may also
-    /// render or fetch something new.
+    /// Returns whether a change is only a file that the unit writes for itself: one in `/run`, or a
+    /// copy in a chroot. A copy's content must be unknown and its size the same, because a start may
+    /// also render or fetch something new.
     pub(super) fn has_rewritten(&self, snapshot: &Snapshot, change: &Change) -> bool {
         let file = Path::new(&change.subject);
+
+        // Any command of a unit may pass values to the next in an environment file.
+        if file.starts_with("/run") && !file.starts_with("/run/systemd") {
+            return change.part == Part::Definition
+                || change.part == Part::Configuration && self.was_starting_at(change.at);
+        }
+
         let is_uncompared = (change.part, change.kind) == (Part::Configuration, Kind::Modified)
             && (snapshot.files.get(file)).is_some_and(|known| known.content.is_none());
         let has_same_size = || {
