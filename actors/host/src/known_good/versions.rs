@@ -5,12 +5,15 @@ use super::snapshot::changed_at;
 use super::{Snapshot, compare, layout, sources};
 use crate::container::{Container, Reference, named_in};
 use crate::facts::Facts;
+use crate::proc::{self, View};
 use crate::tool::Tool;
 use crate::{blocking, path};
 use hale_model::change::{Change, Kind, Part, State};
 use hale_model::{ServiceName, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+
+const MAX_LIBRARIES: usize = 16;
 
 async fn first_line(tool: Tool, arguments: &[&str]) -> Option<String> {
     let output = Box::pin(tool.run(arguments)).await.ok()?.checked().ok()?;
@@ -173,6 +176,65 @@ pub(super) async fn changes(
         found.extend(changes.into_iter().map(|change| Change { state, ..change }));
     }
     found
+}
+
+/// Reports the shared libraries that a new process has loaded, and that were replaced since the
+/// snapshot's process started. One library stands for its package.
+pub(super) async fn libraries(
+    service: &ServiceName,
+    old: &Snapshot,
+    running: &Running,
+) -> Vec<Change> {
+    let pids = Vec::from_iter(
+        running
+            .main()
+            .into_iter()
+            .chain(&running.server)
+            .map(|p| p.pid),
+    );
+    let since = old.started_at;
+    let replaced = blocking(move || replaced_libraries(&pids, since)).await;
+
+    let (mut changes, mut packages) = (vec![], BTreeSet::new());
+    for (library, at) in replaced.unwrap_or_default() {
+        // A deploy already stands for the libraries in its tree.
+        if old.trees.keys().any(|root| library.starts_with(root)) {
+            continue;
+        }
+        let predicate = match package(&library).await {
+            Some(label) if !packages.insert(label.clone()) => continue,
+            Some(label) => format!("was replaced by that of {label}"),
+            None => "was replaced".into(),
+        };
+        let change = compare::change(
+            service,
+            Part::Release,
+            &library.to_string_lossy(),
+            &predicate,
+        );
+        changes.push(Change { at, ..change });
+    }
+    changes
+}
+
+/// Returns the newest libraries that these processes have mapped, with their times. This blocks.
+fn replaced_libraries(pids: &[i32], since: Timestamp) -> Vec<(PathBuf, Timestamp)> {
+    let processes = pids.iter().map(|pid| proc::of(*pid));
+    let of_host = processes.filter(|process| process.shares(View::Root) != Ok(false));
+    let maps = String::from_iter(of_host.filter_map(|process| process.maps().ok()));
+    let files = maps.lines().filter_map(|line| line.get(line.find('/')?..));
+    let libraries = files.filter(|file| file.ends_with(".so") || file.contains(".so."));
+
+    let dated = BTreeSet::from_iter(libraries)
+        .into_iter()
+        .filter_map(|library| {
+            let at = changed_at(&path::metadata(library).ok()?);
+            (at > since).then(|| (PathBuf::from(library), at))
+        });
+    let mut replaced = Vec::from_iter(dated);
+    replaced.sort_by_key(|(_, at)| std::cmp::Reverse(*at));
+    replaced.truncate(MAX_LIBRARIES);
+    replaced
 }
 
 /// Reports the package of a snapshot's program if both are gone.

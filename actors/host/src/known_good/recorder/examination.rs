@@ -299,6 +299,11 @@ impl Recorder {
         self.store.keep_edits(&self.service, capture.edits);
         self.store
             .await_clients(&self.service, &good, next.loaded_at, now());
+
+        // No snapshot holds these, so they are only listed.
+        if loads.start.is_some() && old.process.is_some() {
+            good.extend(Box::pin(versions::libraries(&self.service, &old, &running)).await);
+        }
         self.store
             .adopt(&self.service, next, capture.scan.contents, good);
         if let Some(latest) = self.store.latest(&self.service)? {
