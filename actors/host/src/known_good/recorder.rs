@@ -2,6 +2,7 @@
 //! exist, and now and then that its files are unchanged.
 
 mod application;
+mod complaints;
 mod early_start;
 mod examination;
 mod probation;
@@ -72,6 +73,7 @@ pub struct Recorder {
     invocation: Watch,
     files: Arc<Watch>,
     probation: Option<Probation>,
+    complaints: complaints::Complaints,
     replication: Replication,
     usage: usage::Usage,
     schemas: Option<application::Attempt>,
@@ -105,6 +107,7 @@ impl Recorder {
             invocation: Watch::default(),
             files: Arc::default(),
             probation: None,
+            complaints: complaints::Complaints::default(),
             replication: Replication::default(),
             usage: usage::Usage::default(),
             schemas: None,

@@ -66,6 +66,9 @@ pub struct Snapshot {
     /// The files and links that had already changed since they were loaded when Hale first saw
     /// them. Their good state is unknown.
     pub unloaded: BTreeSet<PathBuf>,
+    /// The configuration files that its errors named although it worked.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub named_in_errors: BTreeSet<PathBuf>,
     /// The user of its main process.
     pub account: Option<u32>,
     /// Its program.

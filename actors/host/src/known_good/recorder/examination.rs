@@ -90,6 +90,9 @@ impl Recorder {
         {
             loads.reload = None;
         }
+        if Box::pin(self.is_disputed(facts, old, capture, loads)).await {
+            return Ok(Outcome::Unsettled);
+        }
         Box::pin(self.commit(facts, reading, response_ms)).await
     }
 
