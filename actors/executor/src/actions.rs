@@ -55,8 +55,8 @@ use crate::guards;
 use crate::run::{ActionResult, Perform};
 use attempt::Attempt;
 use command::transient;
+use hale_facts::facts::Resources;
 use hale_host::Clients;
-use hale_host::facts::Resources;
 use hale_model::ledger::Lease;
 use hale_model::port::Port;
 use hale_model::{ExecutionId, HostName, Reading, ServiceName, StepStatus, Timestamp};
@@ -217,7 +217,7 @@ impl Tools {
         let may_change = perform.step.may_change();
         let result = self.act_on_facts(context, perform, stop).await;
         if may_change {
-            hale_host::facts::unit::forget_units();
+            hale_facts::facts::unit::forget_units();
         }
 
         let mut result = result.unwrap_or_else(|why| ActionResult::failed(Value::Null, why));

@@ -64,7 +64,7 @@ pub struct ExecutorConfig {
     pub data_dir: Option<PathBuf>,
     /// The snapshots of the services. The node sets it.
     #[serde(skip)]
-    pub known_good: hale_host::known_good::Store,
+    pub known_good: hale_snapshots::known_good::Store,
     /// Whether the host's terminals belong to this node. The node sets it.
     #[serde(skip)]
     pub has_terminals: bool,
@@ -93,7 +93,7 @@ impl Default for ExecutorConfig {
             approval_ttl: Duration::from_secs(30 * 60),
             max_runs: 4,
             max_waiting: 32,
-            snapshot_budget_mib: hale_host::known_good::DEFAULT_BUDGET_MIB,
+            snapshot_budget_mib: hale_snapshots::known_good::DEFAULT_BUDGET_MIB,
             databases: BTreeMap::new(),
             passwords: BTreeMap::new(),
             services: BTreeMap::new(),

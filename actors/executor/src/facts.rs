@@ -1,9 +1,9 @@
-//! Connects the facts of `hale-host` to the environment of a playbook's expressions.
+//! Connects the facts of `hale-facts` to the environment of a playbook's expressions.
 
 use crate::actions::ActionError::{self, Failed};
 use crate::actions::lock;
+use hale_facts::facts::{Facts, Resources};
 use hale_host::Target;
-use hale_host::facts::{Facts, Resources};
 use hale_model::redact;
 use hale_playbooks::Env;
 use hale_playbooks::facts::{FACTS, FactPaths, target_settings};

@@ -37,7 +37,7 @@ pub fn is_lookup_failure(error: &str) -> bool {
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns whether a host name or address refers to this host.
-pub(crate) async fn is_this_host(host: &str) -> bool {
+pub async fn is_this_host(host: &str) -> bool {
     let host = bare(host);
     if host == "localhost" {
         return true;
@@ -49,7 +49,7 @@ pub(crate) async fn is_this_host(host: &str) -> bool {
 
 /// Connecting a UDP socket sends nothing. It selects a source address, which for an address of this
 /// host is that address.
-pub(crate) fn is_own_address(ip: IpAddr) -> bool {
+pub fn is_own_address(ip: IpAddr) -> bool {
     let any = if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let source = || {
         let socket = UdpSocket::bind(any)?;

@@ -1,7 +1,5 @@
 //! The host's current boot, and what ended before the previous shutdown. Every function in this file blocks.
 
-pub mod hazard;
-
 use crate::journal::{Entry, Query};
 use crate::{Journal, ReadError, Runner, Systemd, Target, command, proc, systemd};
 use std::time::Duration;
@@ -112,7 +110,7 @@ const CLUSTER_MANAGERS: [(&str, &str); 7] = [
 ];
 
 /// Returns a cluster manager that runs on this host or is enabled. This blocks.
-pub(crate) fn cluster_manager() -> Result<Option<&'static str>, ReadError> {
+pub fn cluster_manager() -> Result<Option<&'static str>, ReadError> {
     let running = proc::processes()?;
     let is_present = |(unit, program): &(&str, &str)| {
         is_enabled(unit) || running.iter().any(|process| process.name == *program)

@@ -58,7 +58,8 @@ pub struct Clients {
     pub postgres: postgres::Databases,
     /// The terminals of the host.
     pub terminals: Terminals,
-    pub(crate) settings: Settings,
+    /// The configuration from which they were created.
+    pub settings: Settings,
     secrets: Secrets,
 }
 
@@ -82,13 +83,13 @@ impl Clients {
     }
 
     /// Returns a target for each of the node's services.
-    pub(crate) fn targets(&self) -> impl Iterator<Item = Target> {
+    pub fn targets(&self) -> impl Iterator<Item = Target> {
         let services = self.settings.services.iter();
         services.map(|(name, settings)| Target::of_service(name, settings))
     }
 
     /// Returns the configured checks of exactly this URL, those of the target first.
-    pub(crate) fn http_checks(&self, target: &Target, url: &str) -> Vec<&Request> {
+    pub fn http_checks(&self, target: &Target, url: &str) -> Vec<&Request> {
         let url = url::Url::parse(url).ok();
         let all = self.settings.monitored.http.iter();
         let mut all = Vec::from_iter(all.filter(|(_, check)| Some(check.url()) == url.as_ref()));
@@ -202,7 +203,7 @@ impl Rows {
 }
 
 /// Returns whether the target is a server of a product, and not a proxy or monitor of it.
-pub(crate) fn is_server(target: &Target, product: &str) -> bool {
+pub fn is_server(target: &Target, product: &str) -> bool {
     // A discovered application may only be named after a product, as `redis-dashboard` is.
     let checks = target.settings.get("health_checks");
     if checks.is_some_and(|checks| checks[0]["passive"] == true) {
@@ -245,13 +246,13 @@ fn shortened(message: &str) -> String {
 }
 
 /// Converts the rows of a fixed query.
-pub(crate) fn typed<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<T>, Error> {
+pub fn typed<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<T>, Error> {
     let rows = serde_json::from_value(rows.into());
     rows.map_err(|e| Error::Failed(format!("unexpected result: {e}")))
 }
 
 /// Limits the time of a connection attempt or of queries.
-pub(crate) async fn within<T>(
+pub async fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {

@@ -4,7 +4,7 @@
 //! configuration gets the privileges of the test. It runs as root only if root alone controls it.
 
 mod exec_start;
-pub(crate) mod includes;
+pub mod includes;
 mod inputs;
 mod product_test;
 mod service;
@@ -194,7 +194,7 @@ fn names_its_user(argv: &[String]) -> bool {
 }
 
 /// Returns whether the service's configuration test passes, with its output, if it can run.
-pub(crate) async fn of_target(target: &Target) -> Option<(bool, String)> {
+pub async fn of_target(target: &Target) -> Option<(bool, String)> {
     let given = target.settings.get("config_test").cloned();
     let given = given.and_then(|argv| serde_json::from_value::<Vec<String>>(argv).ok());
     let runner = tool::runner().timeout(stretched(CONFIG_TEST_TIMEOUT));
@@ -209,7 +209,7 @@ pub(crate) async fn of_target(target: &Target) -> Option<(bool, String)> {
 }
 
 /// Returns the output of `chronyd -p`, which prints the configuration.
-pub(crate) async fn chrony_config() -> Result<Output, ReadError> {
+pub async fn chrony_config() -> Result<Output, ReadError> {
     let test = ConfigTest {
         argv: vec!["chronyd".into(), "-p".into()],
         ..ConfigTest::default()

@@ -18,8 +18,8 @@ mod tests;
 pub use compose::Member;
 pub use definition::Definition;
 pub(crate) use docker::harm_of_cut;
-pub(crate) use image::Image;
-pub(crate) use launcher::named_in;
+pub use image::Image;
+pub use launcher::named_in;
 pub use launcher::{is_health_check_unit, launched_by_units};
 pub use podman::monitors as podman_monitors;
 pub use replacement::Replacement;
@@ -38,8 +38,9 @@ const MAX_RESPONSE_BYTES: usize = 8 << 20;
 const MAX_LISTED: usize = 256;
 
 /// A container engine.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "the names are those of the products")]
 pub enum Engine {

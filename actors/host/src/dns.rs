@@ -17,8 +17,7 @@ const MAX_ADDRESSES: usize = 32;
 const ID: u16 = u16::from_be_bytes(*b"ha");
 
 /// The outcome of a query.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
     /// The name has an address.
@@ -33,24 +32,26 @@ pub enum Status {
 
 /// A name, its type and its class.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Question<'a>(&'a str, RecordType, DNSClass);
+pub struct Question<'a>(&'a str, RecordType, DNSClass);
 
 impl<'a> Question<'a> {
     /// Servers answer or refuse this question by themselves.
-    pub(crate) const VERSION: Self = Self("version.bind", RecordType::TXT, DNSClass::CH);
+    pub const VERSION: Self = Self("version.bind", RecordType::TXT, DNSClass::CH);
     /// The name servers of the root zone.
-    pub(crate) const ROOT: Self = Self(".", RecordType::NS, DNSClass::IN);
+    pub const ROOT: Self = Self(".", RecordType::NS, DNSClass::IN);
 
-    pub(crate) fn ipv4(name: &'a str) -> Self {
+    /// Asks for the IPv4 addresses of a name.
+    pub fn ipv4(name: &'a str) -> Self {
         Self(name, RecordType::A, DNSClass::IN)
     }
 
-    pub(super) fn ipv6(name: &'a str) -> Self {
+    /// Asks for the IPv6 addresses of a name.
+    pub fn ipv6(name: &'a str) -> Self {
         Self(name, RecordType::AAAA, DNSClass::IN)
     }
 
     /// Asks for the start of a zone, which only a server that has loaded the zone can give.
-    pub(crate) fn zone(name: &'a str) -> Self {
+    pub fn zone(name: &'a str) -> Self {
         Self(name, RecordType::SOA, DNSClass::IN)
     }
 
@@ -70,7 +71,7 @@ impl<'a> Question<'a> {
 }
 
 /// Returns the outcome and the sorted addresses.
-pub(crate) async fn send(
+pub async fn send(
     server: SocketAddr,
     question: Question<'_>,
 ) -> Result<(Status, Vec<IpAddr>), ReadError> {
@@ -94,7 +95,7 @@ pub(crate) async fn send(
 }
 
 /// Returns the outcome on a TCP connection, where each message follows its length.
-pub(crate) async fn send_on(
+pub async fn send_on(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     question: Question<'_>,
 ) -> std::io::Result<Status> {

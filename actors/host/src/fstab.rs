@@ -10,16 +10,17 @@ const FILE: &str = "/etc/fstab";
 
 /// An entry without the option `noauto`.
 #[derive(Debug)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// The mount point as it is written.
-    pub(crate) written: PathBuf,
+    pub written: PathBuf,
     /// The mount point without symbolic links, which is how the kernel lists it.
-    pub(crate) point: PathBuf,
-    pub(crate) is_mounted: bool,
+    pub point: PathBuf,
+    /// Whether it is mounted now.
+    pub is_mounted: bool,
 }
 
 /// Returns the host's entries. `mounts` has what is mounted now.
-pub(crate) fn read(mounts: &[Mount]) -> Result<Vec<Entry>, ReadError> {
+pub fn read(mounts: &[Mount]) -> Result<Vec<Entry>, ReadError> {
     match path::read(FILE) {
         Ok(table) => Ok(entries(&String::from_utf8_lossy(&table), mounts)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(vec![]),
@@ -28,7 +29,7 @@ pub(crate) fn read(mounts: &[Mount]) -> Result<Vec<Entry>, ReadError> {
 }
 
 /// Returns the entries of a table.
-pub(crate) fn entries(table: &str, mounts: &[Mount]) -> Vec<Entry> {
+pub fn entries(table: &str, mounts: &[Mount]) -> Vec<Entry> {
     let is_mounted = |point: &Path| mounts.iter().any(|mount| mount.point == point);
     let entry = |written: PathBuf| {
         // A lookup of a mounted volume could wait for its server.
@@ -46,7 +47,7 @@ pub(crate) fn entries(table: &str, mounts: &[Mount]) -> Vec<Entry> {
 }
 
 /// Returns a path without symbolic links, or unchanged if it cannot be looked up.
-pub(crate) fn without_links(path: &Path) -> PathBuf {
+pub fn without_links(path: &Path) -> PathBuf {
     path::resolve(path, Last::Follow).map_or_else(|_| path.to_owned(), |found| found.path())
 }
 

@@ -1,11 +1,11 @@
-//! Fuzz targets for what the kernel, container engines, servers and other hosts report, and for the
+//! Fuzz targets for what the kernel, container engines and servers report, and for the
 //! files of services. No target reads the host.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use crate::config_test::includes;
 use crate::tls::x509::X509;
-use crate::{container, dns, health, known_good, log_lines, owners, proc, proxy_config, work};
+use crate::{container, dns, log_lines, owners, proc, proxy_config, work};
 use hale_hostile::Parser;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -15,9 +15,6 @@ use std::time::{Duration, SystemTime};
 pub const PARSERS: &[Parser] = &[
     container::fuzz::PARSER,
     proc::fuzz::PARSER,
-    crate::served::fuzz::PARSER,
-    known_good::fuzz::PROFILES,
-    known_good::fuzz::APPLICATION_FILES,
     Parser {
         name: "service_files",
         seeds: || FILES.map(Vec::from).into(),
@@ -44,8 +41,6 @@ const FILES: [&str; 8] = [
 /// Reads a text as a configuration file, a crontab and a script.
 fn service_file(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    known_good::fuzz::compare(&text);
-    known_good::fuzz::keep_secrets(&text);
     for path in includes::parse(&text).paths {
         assert!(!path.is_empty() && !path.contains('\n'));
     }
@@ -55,35 +50,27 @@ fn service_file(bytes: &[u8]) {
 }
 
 fn outputs() -> Vec<Vec<u8>> {
-    let pem = include_bytes!("facts/certificate/samples/new.pem");
+    let pem = include_bytes!("tls/samples/new.pem");
     let dns = b"ha\x81\x80\0\x01\0\x02\0\0\0\0\x03www\x07example\0\0\x01\0\x01\xc0\x0c\0\x05\0\x01\
         \0\0\0\0\0\x05\x02db\xc0\x10\xc0)\0\x01\0\x01\0\0\0\0\0\x04\n\0\0\x05";
-    let texts = [
-        "role:master\r\naof_enabled:1\r\nslave0:ip=10.0.0.2,port=6379,state=online\r\n",
-        "7:M 12 Feb 2026 11:26:00.123 * Server initialized\n\
-         7:M 12 Feb 2026 11:26:09.001 * Replica 10.0.0.2:6379 asks for synchronization\n",
-        "postgres: 15/main: walwriter\npostgres: walsender rep 10.0.0.2(4711) streaming 0/3000148\n",
-        r#"[[{"is_read_only":0}],[{"Server_id":2}],[{"Source_Host":"db-2"}],[{"reader":"db-2:4711"}]]"#,
-    ];
-    let binary = [
+    let log = "7:M 12 Feb 2026 11:26:00.123 * Server initialized\n\
+         7:M 12 Feb 2026 11:26:09.001 * Replica 10.0.0.2:6379 asks for synchronization\n";
+    vec![
         CertificateDer::from_pem_slice(pem).unwrap().to_vec(),
         dns.to_vec(),
-    ];
-    let texts = texts.into_iter().chain(health::fuzz::RESPONSES);
-    texts.map(Vec::from).chain(binary).collect()
+        log.into(),
+    ]
 }
 
-/// Reads bytes as an HTTP or DNS response, a certificate, a database's report of its role, and a log.
+/// Reads bytes as a supervisor's report, a DNS response, a certificate and a log.
 fn server_output(bytes: &[u8]) {
     let _ = (
         crate::manager::parse_pm2(bytes),
         crate::manager::parse_supervisor(bytes),
     );
-    health::fuzz::feed(bytes);
     dns::fuzzed(bytes);
     let _ = X509::parse(bytes);
     let text = String::from_utf8_lossy(bytes);
-    known_good::role::fuzzed(&text);
     let lines = log_lines::lines_within(&text, SystemTime::UNIX_EPOCH, Duration::MAX);
     assert!(lines.iter().all(|line| text.contains(line)));
 }

@@ -11,11 +11,11 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::timeout;
 
 /// How long an exchange continues without its caller.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
+pub const TIMEOUT: Duration = Duration::from_secs(15);
 /// The most exchanges that continue at once. Further ones are dropped.
 const MAX_EXCHANGES: usize = 128;
 /// The most bytes of a response that are read only to be discarded.
-pub(crate) const MAX_DISCARDED_BYTES: u64 = 16 << 20;
+pub const MAX_DISCARDED_BYTES: u64 = 16 << 20;
 
 static SLOTS: Semaphore = Semaphore::const_new(MAX_EXCHANGES);
 /// Has one receiver for each task.
@@ -25,7 +25,7 @@ type Work<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Returns the result of `work`, which continues within the limits if this future is dropped. It
 /// must not change anything, because a stop request does not end it.
-pub(crate) async fn complete<T: Send + 'static>(mut work: Work<T>) -> T {
+pub async fn complete<T: Send + 'static>(mut work: Work<T>) -> T {
     let (mut sender, result) = oneshot::channel();
     spawn(Box::pin(async move {
         tokio::select! {
@@ -41,7 +41,7 @@ pub(crate) async fn complete<T: Send + 'static>(mut work: Work<T>) -> T {
 }
 
 /// Runs the rest of an exchange in the background, within the limits.
-pub(crate) fn detach(work: Work<()>) {
+pub fn detach(work: Work<()>) {
     spawn(Box::pin(within_limits(work)));
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn spawn(work: Work<()>) {
 
 /// Ends TLS and the sending side, and reads what remains. Closing a socket with unread data would
 /// reset the connection.
-pub(crate) fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+pub fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
     detach(Box::pin(async move {
         let _ = stream.shutdown().await;
         let mut rest = stream.take(MAX_DISCARDED_BYTES);

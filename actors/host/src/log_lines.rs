@@ -6,12 +6,14 @@ use hale_model::pattern::Pattern;
 use std::time::{Duration, SystemTime};
 
 /// How many lines of each source are examined, and how many are published.
-pub(crate) const MAX_LINES: usize = 200;
+pub const MAX_LINES: usize = 200;
 
 /// Who wrote a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Author {
+pub enum Author {
+    /// The service.
     Service,
+    /// systemd, about the service.
     Systemd,
     /// The service, but mostly with a client's words. Only the line's existence is evidence.
     Client,
@@ -19,14 +21,17 @@ pub(crate) enum Author {
 
 /// One line of a log.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Line {
-    pub(crate) at: Timestamp,
-    pub(crate) author: Author,
-    pub(crate) text: String,
+pub struct Line {
+    /// When it was written.
+    pub at: Timestamp,
+    /// Who wrote it.
+    pub author: Author,
+    /// Its text.
+    pub text: String,
 }
 
 /// Returns the lines of a file's end that are at most `max_age` old, oldest first.
-pub(crate) fn lines_within(text: &str, modified: SystemTime, max_age: Duration) -> Vec<String> {
+pub fn lines_within(text: &str, modified: SystemTime, max_age: Duration) -> Vec<String> {
     let now = timestamp(SystemTime::now());
     let lines = dated(text, timestamp(modified)).into_iter();
     let recent = lines.filter(|line| now.since(line.at) <= max_age);
@@ -43,7 +48,7 @@ static TIME_OF_DAY: Pattern = Pattern::new(r"^.{0,80}?(\d\d):(\d\d):(\d\d)(?:[^:
 
 /// Dates the last lines of a file. Formats and time zones vary, so this uses only the differences
 /// between their times of day, counted back from the file's modification time.
-pub(crate) fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
+pub fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
     let (mut lines, mut undated) = (vec![], vec![]);
     let (mut at, mut later) = (modified, None);
     let line = |at, text: &str| Line {

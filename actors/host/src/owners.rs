@@ -17,42 +17,51 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a process works for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Owner {
+pub enum Owner {
     /// A job, by its ID: the user and the redacted command.
     Job(String),
     /// A service of the system manager.
     Unit(String),
     /// The other processes of one name and user.
-    Program { name: String, user: String },
+    Program {
+        /// Their name.
+        name: String,
+        /// Their user.
+        user: String,
+    },
 }
 
 /// A job that is running.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Job {
+pub struct Job {
     /// Its redacted command.
-    pub(crate) command: String,
+    pub command: String,
     /// The crontab, timer or unit that starts it.
-    pub(crate) source: String,
+    pub source: String,
     /// The number of runs in progress.
-    pub(crate) runs: usize,
+    pub runs: usize,
     /// Whether a schedule starts it. Transient units without one may each serve a different client.
-    pub(crate) is_scheduled: bool,
+    pub is_scheduled: bool,
     uid: u32,
 }
 
 /// A process with what is needed to attribute it and to count its resources.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Member {
-    pub(crate) process: Process,
+pub struct Member {
+    /// The process.
+    pub process: Process,
     /// Its real user ID.
-    pub(crate) uid: u32,
+    pub uid: u32,
     /// Its control group.
-    pub(crate) group: String,
+    pub group: String,
     /// Its resident memory that no file backs.
-    pub(crate) anonymous_bytes: u64,
-    pub(crate) shared_bytes: u64,
-    user: String,
-    pub(crate) unit: Option<String>,
+    pub anonymous_bytes: u64,
+    /// Its resident shared memory.
+    pub shared_bytes: u64,
+    /// The name of its user.
+    pub user: String,
+    /// The service unit that it belongs to.
+    pub unit: Option<String>,
 }
 
 /// What starts jobs on the host.
@@ -67,8 +76,10 @@ struct Schedules {
 /// The host's processes and their owners at one time.
 #[derive(Debug, Default)]
 pub struct Owners {
-    pub(crate) members: BTreeMap<i32, Member>,
-    pub(crate) jobs: BTreeMap<String, Job>,
+    /// The processes, by their IDs.
+    pub members: BTreeMap<i32, Member>,
+    /// The running jobs, by their IDs.
+    pub jobs: BTreeMap<String, Job>,
     job_ids: BTreeMap<i32, String>,
 }
 
@@ -97,6 +108,21 @@ impl Owners {
         Ok(tokio::task::spawn_blocking(scan).await?)
     }
 
+    /// Attributes the given processes, on a host whose only schedule is the crontab at `path`.
+    /// `command_of` returns the command line of a process.
+    pub fn with_crontab(
+        members: BTreeMap<i32, Member>,
+        path: &str,
+        crontab: &str,
+        command_of: &dyn Fn(i32) -> String,
+    ) -> Self {
+        let schedules = Schedules {
+            entries: crontab::parse(path, crontab),
+            ..Schedules::default()
+        };
+        attribute::all(members, &schedules, command_of)
+    }
+
     /// Returns the processes of a job that have no terminal and that its user could signal.
     pub fn processes_of_job(&self, id: &str) -> Vec<Process> {
         let Some(job) = self.jobs.get(id) else {
@@ -110,7 +136,7 @@ impl Owners {
     }
 
     /// Returns the owner of a process, unless that started after the scan.
-    pub(crate) fn of(&self, pid: i32) -> Option<Owner> {
+    pub fn of(&self, pid: i32) -> Option<Owner> {
         let member = self.members.get(&pid)?;
         Some(match (self.job_ids.get(&pid), &member.unit) {
             (Some(id), _) => Owner::Job(id.clone()),
@@ -183,4 +209,4 @@ pub(crate) fn fuzzed(text: &str) {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

@@ -136,7 +136,8 @@ pub fn before_wildcards(glob: &Path) -> PathBuf {
     }
 }
 
-pub(crate) fn read_bounded(file: File) -> io::Result<Vec<u8>> {
+/// Reads an open file, and fails if it is too large.
+pub fn read_bounded(file: File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![];
     if file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
         let kind = io::ErrorKind::FileTooLarge;

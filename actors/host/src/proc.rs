@@ -11,7 +11,7 @@
 
 pub mod capacity;
 pub mod cgroup;
-pub(crate) mod closed;
+pub mod closed;
 pub mod data_files;
 mod descriptor;
 mod file;
@@ -21,13 +21,13 @@ pub(crate) mod fuzz;
 pub mod kernel_log;
 pub mod links;
 pub mod mounts;
-pub(crate) mod namespace;
+pub mod namespace;
 pub mod net;
 mod process;
-pub(crate) mod sock_diag;
+pub mod sock_diag;
 pub mod sysctl;
 pub mod system;
-pub(crate) mod unix_diag;
+pub mod unix_diag;
 pub mod usage;
 
 pub use descriptor::{Descriptor, DescriptorInfo, fd_link};
@@ -109,7 +109,7 @@ pub fn in_unit(unit: &str) -> Result<Vec<i32>, ReadError> {
 }
 
 /// Like [`in_unit`] for several units, but reads each process once.
-pub(crate) fn by_unit(units: &[String]) -> Result<BTreeMap<String, Vec<i32>>, ReadError> {
+pub fn by_unit(units: &[String]) -> Result<BTreeMap<String, Vec<i32>>, ReadError> {
     let units = Vec::from_iter(BTreeSet::from_iter(units.iter().map(String::as_str)));
     let mut members = BTreeMap::<String, Vec<i32>>::new();
     if units.is_empty() {
@@ -141,7 +141,7 @@ pub fn is_on_host(pid: i32) -> bool {
 }
 
 /// Returns the visible processes with their command lines.
-pub(crate) fn commands() -> Result<Vec<(Process, String)>, ReadError> {
+pub fn commands() -> Result<Vec<(Process, String)>, ReadError> {
     let mut all = vec![];
     for process in processes()? {
         let line = of(process.pid).cmdline().if_visible()?;

@@ -28,7 +28,7 @@ pub fn upstreams(path: &Path) -> BTreeSet<Upstream> {
 }
 
 /// Returns the same upstreams as `host:port` or the path of a socket, without those that have variables.
-pub(crate) fn addresses(path: &Path) -> BTreeSet<String> {
+pub fn addresses(path: &Path) -> BTreeSet<String> {
     let address = |written: String| match written.strip_prefix("unix:") {
         Some(socket) => socket.split(':').next().map(str::to_owned),
         None => [written.clone(), format!("{written}:80")]

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs file system calls on another thread, so that a hung mount cannot block the node.
-pub(crate) async fn blocking<T: Send + 'static>(
+pub async fn blocking<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ReadError> {
     Ok(tokio::task::spawn_blocking(read).await?)

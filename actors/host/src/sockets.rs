@@ -102,7 +102,7 @@ impl Connection {
     }
 
     /// Returns whether this is the server's end of a connection to a listener.
-    pub(crate) fn came_through(&self, listener: &Self) -> bool {
+    pub fn came_through(&self, listener: &Self) -> bool {
         let is_same = match listener.local.rsplit_once(':') {
             Some(("*" | "0.0.0.0" | "[::]", _)) => self.port() == listener.port(),
             Some(_) => self.local == listener.local,

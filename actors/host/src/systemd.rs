@@ -44,7 +44,7 @@ pub fn is_idle(unit: &str) -> bool {
 }
 
 /// Returns the time since a running unit's invocation began. This starts no program.
-pub(crate) fn invocation_age(unit: &str) -> Option<Duration> {
+pub fn invocation_age(unit: &str) -> Option<Duration> {
     let link = invocation_link(unit).symlink_metadata().ok()?;
     link.modified().ok()?.elapsed().ok()
 }

@@ -27,7 +27,7 @@ static OWN: Mutex<VecDeque<[u16; 2]>> = Mutex::new(VecDeque::new());
 static OPENED: Mutex<BTreeMap<u16, u64>> = Mutex::new(BTreeMap::new());
 
 /// Opens a connection that is not counted among the server's clients.
-pub(crate) async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+pub async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     if let (Ok(client), Ok(server)) = (stream.local_addr(), stream.peer_addr()) {
         *lock(&OPENED).entry(server.port()).or_default() += 1;
@@ -39,12 +39,12 @@ pub(crate) async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream
 }
 
 /// Returns how many connections [`connect`] has opened to a port.
-pub(crate) fn opened(port: u16) -> u64 {
+pub fn opened(port: u16) -> u64 {
     lock(&OPENED).get(&port).copied().unwrap_or_default()
 }
 
 /// Returns whether [`connect`] has recently opened a connection between these ports.
-pub(crate) fn is_own(client: SocketAddr, server: SocketAddr) -> bool {
+pub fn is_own(client: SocketAddr, server: SocketAddr) -> bool {
     lock(&OWN).contains(&[client.port(), server.port()])
 }
 

@@ -5,7 +5,7 @@ use hale_model::pattern::Pattern;
 const MAX_EXCERPT_CHARS: usize = 300;
 
 /// Returns the redacted beginning of a text, on one line.
-pub(crate) fn excerpt(text: &str) -> String {
+pub fn excerpt(text: &str) -> String {
     let redacted = hale_model::redact::output(text.trim());
     let printable = |c: char| if c.is_control() { ' ' } else { c };
     let chars = redacted.chars().take(MAX_EXCERPT_CHARS);
@@ -13,6 +13,6 @@ pub(crate) fn excerpt(text: &str) -> String {
 }
 
 /// How runtimes report an uncaught error. A server's lines about its exit follow it.
-pub(crate) static UNCAUGHT: Pattern = Pattern::new(
+pub static UNCAUGHT: Pattern = Pattern::new(
     r"\B(?-i:Error|Exception)( \[\w+\])?: |^(?-i:Error)\b|\(\w+(?-i:Error)\)$|^panic: ",
 );

@@ -3,13 +3,14 @@
 use hale_model::Timestamp;
 use std::time::SystemTime;
 
-pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
+/// Converts a time of the system's clock.
+pub fn timestamp(time: SystemTime) -> Timestamp {
     let elapsed = time.duration_since(SystemTime::UNIX_EPOCH);
     Timestamp::from_millis(0).plus(elapsed.unwrap_or_default())
 }
 
 /// Parses a time span such as `1min 30s` (systemd.time(7)). Days and longer units are infinite.
-pub(crate) fn seconds_in(span: &str) -> f64 {
+pub fn seconds_in(span: &str) -> f64 {
     let seconds = |part: &str| {
         let (number, unit) = part.split_at(part.find(char::is_alphabetic)?);
         let scales = [
@@ -29,6 +30,11 @@ pub(crate) fn seconds_in(span: &str) -> f64 {
         }))
     };
     span.split_whitespace().filter_map(seconds).sum()
+}
+
+/// Returns the current time.
+pub fn now() -> Timestamp {
+    timestamp(SystemTime::now())
 }
 
 #[cfg(test)]

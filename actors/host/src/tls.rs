@@ -1,7 +1,7 @@
 //! TLS for database clients and health checks, which accepts the certificates that `psql` and `redis-cli` accept.
 
-pub(crate) mod unverified;
-pub(crate) mod x509;
+pub mod unverified;
+pub mod x509;
 
 use crate::ReadError;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -86,7 +86,7 @@ impl Settings {
 }
 
 /// Performs the handshake with the server of this name.
-pub(crate) async fn connect(
+pub async fn connect(
     config: ClientConfig,
     stream: TcpStream,
     name: &str,
@@ -98,7 +98,7 @@ pub(crate) async fn connect(
 }
 
 /// Returns whether a server's certificate has expired, or an intermediate one that clients need.
-pub(crate) fn has_expired(presented: &[CertificateDer<'_>]) -> bool {
+pub fn has_expired(presented: &[CertificateDer<'_>]) -> bool {
     let now = UnixTime::now();
     let at = hale_model::Timestamp::from_secs(now.as_secs().cast_signed());
     let is_over = |der: &CertificateDer<'_>| X509::parse(der).is_some_and(|c| at > c.not_after);
@@ -117,7 +117,7 @@ pub(crate) fn has_expired(presented: &[CertificateDer<'_>]) -> bool {
 }
 
 /// Returns whether a server's certificates lead to one of the system's authorities.
-pub(crate) fn is_trusted(presented: &[CertificateDer<'_>]) -> bool {
+pub fn is_trusted(presented: &[CertificateDer<'_>]) -> bool {
     let verify = || {
         let (leaf, chain) = presented.split_first()?;
         let result = system_verifier().check_issuer(&X509::parse(leaf)?, chain, UnixTime::now());
@@ -127,7 +127,7 @@ pub(crate) fn is_trusted(presented: &[CertificateDer<'_>]) -> bool {
 }
 
 /// Returns whether a certificate is a root.
-pub(crate) fn is_self_signed(certificate: &X509) -> bool {
+pub fn is_self_signed(certificate: &X509) -> bool {
     let algorithms = default_provider().signature_verification_algorithms;
     certificate.is_signed_by(certificate, algorithms.all)
 }

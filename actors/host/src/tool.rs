@@ -91,19 +91,19 @@ pub fn journal() -> Journal {
 }
 
 /// Returns the host's TCP and UNIX sockets.
-pub(super) async fn sockets() -> Result<Vec<crate::sockets::Connection>, ReadError> {
+pub async fn sockets() -> Result<Vec<crate::sockets::Connection>, ReadError> {
     crate::sockets::all(runner()).await
 }
 
 /// Returns the runner for read-only queries.
-pub(crate) fn runner() -> Runner {
+pub fn runner() -> Runner {
     Runner::isolated()
         .timeout(stretched(TIMEOUT))
         .max_output_bytes(MAX_OUTPUT_BYTES)
 }
 
 /// Returns the comma-separated properties of each unit.
-pub(crate) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
+pub async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
     if let Some(pattern) = units.iter().find(|unit| unit.contains(['*', '?', '['])) {
         let message = format!("`{pattern}` is a pattern; name a single unit");
         return Err(ReadError::Malformed(message));

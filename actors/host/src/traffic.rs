@@ -22,7 +22,7 @@ use tracker::Tracker;
 /// A service hangs if clients wait and it completes no request for this long.
 pub const HANG_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long a fact waits for a response to a client.
-pub(crate) const FACT_TIMEOUT: Duration = Duration::from_secs(6);
+pub const FACT_TIMEOUT: Duration = Duration::from_secs(6);
 /// A service on which no client waits for this long has no clients.
 const MIN_OBSERVATION: Duration = Duration::from_millis(1500);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
@@ -98,7 +98,7 @@ impl fmt::Display for Traffic {
 
 /// Returns once the processes complete a request, are deadlocked, have no clients, or have kept
 /// clients waiting for `timeout`. Prompt responses count only on `port`.
-pub(crate) async fn observe(
+pub async fn observe(
     pids: &[i32],
     port: Option<u16>,
     timeout: Duration,
@@ -124,7 +124,7 @@ pub(crate) async fn observe(
 }
 
 /// Returns whether the current sampling of a process has found it deadlocked.
-pub(crate) fn is_deadlocked(pids: &[i32]) -> bool {
+pub fn is_deadlocked(pids: &[i32]) -> bool {
     lock(&WATCHES).iter().any(|((_, pid), results)| {
         pids == [*pid]
             && results.has_changed().is_ok()

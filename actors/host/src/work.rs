@@ -1,11 +1,9 @@
 //! Finds work in progress that a remediation could disrupt. The executor's guards decide what
 //! follows from it.
 
-pub(crate) mod authors;
 pub mod hazard;
 pub mod operator;
 pub mod packages;
-pub mod pause;
 
 use crate::ReadError;
 use crate::reading::scan;

@@ -12,7 +12,7 @@ pub use crate::sources::mysql::MysqlConfig;
 pub use crate::sources::postgres::PostgresConfig;
 pub use crate::sources::redis::RedisConfig;
 pub(crate) use check::{MAX_SOURCES, at_most, unique_names};
-pub use hale_host::health::Probe;
+pub use hale_services::health::Probe;
 
 use crate::error::Error;
 use crate::sources::aws::AwsConfig;

@@ -199,7 +199,7 @@ fn log(bytes: &[u8]) {
 }
 
 fn answers(bytes: &[u8]) {
-    if let Some(status) = hale_host::health::status(bytes) {
+    if let Some(status) = hale_services::health::status(bytes) {
         assert!((100..600).contains(&status));
     }
     let text = String::from_utf8_lossy(bytes);

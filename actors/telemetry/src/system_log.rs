@@ -96,7 +96,7 @@ impl SystemLog {
         };
         if let Writer::Service(service) = writer {
             origin.service = Some(service.clone());
-            hale_host::served::take_line(service.as_str(), &text);
+            hale_services::served::take_line(service.as_str(), &text);
             return self.services.take_record(&origin, record, at);
         }
         if let Writer::Program(program) = writer {

@@ -1,11 +1,11 @@
 //! The latest results of each service's checks, for the guards and the autonomy policy.
 
 use hale_executor::guards::Checks;
-use hale_host::known_good::Verdict;
-use hale_host::served;
-use hale_host::startup::quiet;
+use hale_facts::recorder::Verdict;
+use hale_facts::startup::quiet;
 use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
+use hale_services::served;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;

@@ -5,14 +5,15 @@ use super::secrets::Secrets;
 use super::{Context, Dependencies};
 use hale_config::SharedConfig;
 use hale_executor::journal::Finished;
-use hale_host::facts::{Facts, Resources};
-use hale_host::known_good::{PackageKeeper, Recorder, Store};
-use hale_host::served::CHECK_SUFFIX;
+use hale_facts::facts::{Facts, Resources};
+use hale_facts::recorder::Recorder;
 use hale_host::{Clients, ReadError, Target};
 use hale_model::change::{Change, ServiceChanges, Skipped};
 use hale_model::execution::{Conclusion, ExecutionReport};
 use hale_model::port::port;
 use hale_model::{Event, EventKind, NodeMode, ServiceName, StepStatus, Timestamp, redact};
+use hale_services::served::CHECK_SUFFIX;
+use hale_snapshots::known_good::{PackageKeeper, Store};
 use hale_support::{IDLE_INTERVAL, next_tick, now};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,8 +48,8 @@ pub struct KnownGood {
 impl KnownGood {
     pub(super) fn open(deps: &Dependencies) -> Self {
         let store = Store::open(deps.data_dir.join(DIRECTORY));
-        hale_host::health::restore_passed(store.passed_checks());
-        hale_host::health::answers::open(deps.data_dir.join(ANSWERS_FILE));
+        hale_services::health::restore_passed(store.passed_checks());
+        hale_services::health::answers::open(deps.data_dir.join(ANSWERS_FILE));
         Self {
             store,
             peers: Arc::default(),
@@ -108,7 +109,7 @@ impl KnownGood {
 
     async fn changes(self, service: ServiceName, since: Timestamp) -> ServiceChanges {
         let facts = self.facts(&service);
-        let compare = Box::pin(hale_host::known_good::differences(&facts));
+        let compare = Box::pin(hale_facts::facts::snapshots::differences(&facts));
         let failure = match tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
             Ok(result) => result.err().map(|error| error.to_string()),
             Err(_) => Some("timed out".to_owned()),

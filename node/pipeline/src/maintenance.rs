@@ -3,8 +3,8 @@
 use super::Context;
 use super::timeline;
 use hale_decision::actor::Decided;
+use hale_facts::facts::upstreams;
 use hale_host::Target;
-use hale_host::facts::upstreams;
 use hale_model::ServiceName;
 use hale_model::ledger::Window;
 use hale_support::now;

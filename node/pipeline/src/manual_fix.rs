@@ -1,7 +1,7 @@
 //! Records what a person did to end an outage, and recalls it on the next page for that cause.
 
 use super::{Context, timeline};
-use hale_host::facts::Facts;
+use hale_facts::facts::Facts;
 use hale_host::manager::Managed;
 use hale_host::proc::{self, Process};
 use hale_model::change::{Change, State};
@@ -19,7 +19,7 @@ impl Context {
     pub(super) async fn note_manual_fix(self: Arc<Self>, incident: Incident) -> Option<()> {
         let (service, began_at) = (incident.service.as_ref()?, incident.began_at());
         let facts = self.known_good.facts(service);
-        let current = Box::pin(hale_host::known_good::differences(&facts))
+        let current = Box::pin(hale_facts::facts::snapshots::differences(&facts))
             .await
             .ok()?;
         let mut acts = edits(&incident, &current);

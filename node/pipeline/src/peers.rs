@@ -4,11 +4,12 @@
 use super::Context;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_URGENCY;
-use hale_host::known_good::{Peers, Profile, Profiler, differences_from_peers};
+use hale_facts::facts::snapshots::differences_from_peers;
 use hale_model::peers::PeerDifference;
 use hale_model::port::port;
 use hale_model::sync::lock;
 use hale_model::{Incident, IncidentId, NodeId, ServiceName, Urgency};
+use hale_snapshots::profile::{Peers, Profile, Profiler};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 
 use super::cache::Cache;
 use super::{Context, History, KnownGood};
+use hale_facts::facts::risks;
 use hale_host::ReadError;
-use hale_host::known_good::risks;
 use hale_model::risk::{Kind, POLL_INTERVAL, Risk, WatchedRisk};
 use hale_model::{ServiceName, Timestamp};
 use hale_support::{next_tick, now};

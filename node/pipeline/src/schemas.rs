@@ -1,11 +1,12 @@
 //! Reads the schemas of the SQL servers that a service uses, through the node on each server's host.
 
 use super::Context;
-use hale_host::known_good::data::{self, READ_TIMEOUT, Schema, Servers, Stores};
+use hale_facts::schemas;
 use hale_model::map::ServiceRef;
 use hale_model::port::port;
 use hale_model::products::{self, Product, roles};
 use hale_model::{NodeId, ServiceName};
+use hale_snapshots::known_good::data::{self, READ_TIMEOUT, Schema, Servers, Stores};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -154,7 +155,7 @@ impl Context {
             let facts = self.known_good.facts(service);
             readings.insert(
                 service.clone(),
-                (Instant::now(), Box::pin(data::of_server(&facts)).await),
+                (Instant::now(), Box::pin(schemas::of_server(&facts)).await),
             );
         }
         readings.get(service)?.1.clone()

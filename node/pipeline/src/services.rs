@@ -6,12 +6,12 @@ use hale_api::{
     ConsentState, Handling, RestartConsent, ServiceCoverage, ServiceInstance, ServiceVerdict,
 };
 use hale_executor::consent::{self, Consent};
-use hale_host::facts::traits;
+use hale_facts::facts::traits;
 use hale_host::manager::Managed;
-use hale_host::served::{self, Coverage};
 use hale_host::systemd;
 use hale_model::diagnosis::Verdict;
 use hale_model::{IncidentId, ServiceName, SymptomKind, redact};
+use hale_services::served::{self, Coverage};
 use hale_support::now;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Opens an incident for a risk that an extended repair can remove while the service still works.
 
 use super::Context;
+use hale_facts::facts::{Facts, memory};
 use hale_host::ReadError;
-use hale_host::facts::{Facts, memory};
 use hale_model::human::size;
 use hale_model::sync::lock;
 use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};

@@ -1,4 +1,4 @@
-//! Checks what expressions read of the facts against `facts.txt`, which `hale-host` generates. Each
+//! Checks what expressions read of the facts against `facts.txt`, which `hale-facts` generates. Each
 //! line of it has a field's path and, for an enumeration, its values.
 
 use super::{FACTS, TARGET};

@@ -50,7 +50,7 @@ async fn remove_independent(attempt: &Attempt<'_>, leases: &mut Vec<Lease>) {
     }
 
     let facts = crate::facts::about(attempt.env, &attempt.tools.resources);
-    let independent = hale_host::facts::stack::independent(&facts).await;
+    let independent = hale_facts::facts::stack::independent(&facts).await;
     leases.retain(|lease| {
         let service = lease.scope.service();
         !service.is_some_and(|service| independent.contains(service))

@@ -8,15 +8,15 @@ use super::service::config_test;
 use super::{Attempt, Context, Tools, Tried, now, path, text, undo};
 use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
+use hale_facts::facts::restore::reverts;
 use hale_host::container::Replacement;
-use hale_host::facts::restore::reverts;
-use hale_host::known_good::{Goal, Revert};
 use hale_model::change::Part;
 use hale_model::{Digest, ServiceName, StepStatus, Timestamp};
 use hale_playbooks::Env;
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::steps::restore::RestoreStep;
 use hale_playbooks::steps::service::{ServiceOperation, ServiceStep};
+use hale_snapshots::known_good::{Goal, Revert};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

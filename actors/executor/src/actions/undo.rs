@@ -27,9 +27,9 @@ pub(crate) enum State {
     Running(running_state::State),
     Rejection(restore::State),
     /// The plan of a restore that has begun. After a crash, the files no longer show it.
-    Restoring(Vec<hale_host::known_good::Revert>),
+    Restoring(Vec<hale_snapshots::known_good::Revert>),
     /// The revert that returns a tree, a package or an image to its version before a restore.
-    Version(Box<hale_host::known_good::Revert>),
+    Version(Box<hale_snapshots::known_good::Revert>),
 }
 
 /// The state before a step changed it.

@@ -13,7 +13,7 @@ use crate::actions::{Context, Level, Stop};
 use crate::journal::Phase;
 use crate::run::Perform;
 use crate::{env, facts};
-use hale_host::facts::Facts;
+use hale_facts::facts::Facts;
 use hale_host::proc::system::stretched;
 use hale_model::ledger::Scope;
 use hale_model::{

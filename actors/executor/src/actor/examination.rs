@@ -2,7 +2,7 @@
 
 use super::shared::{Shared, wall};
 use crate::run::{Failure, ServiceState};
-use hale_host::facts::Facts;
+use hale_facts::facts::Facts;
 use hale_model::cause::Kind;
 use hale_model::diagnosis::Verdict;
 use hale_model::{Incident, ServiceName, redact};
@@ -25,7 +25,7 @@ impl Shared {
         let facts = crate::facts::about(&env, &self.tools.resources);
 
         // The pager waits for clients, so none has to be served yet.
-        match Box::pin(hale_host::verdict::of(&facts, Duration::ZERO, reported)).await {
+        match Box::pin(hale_facts::verdict::of(&facts, Duration::ZERO, reported)).await {
             Verdict::Serves | Verdict::Works => ServiceState::Works,
             Verdict::Doubtful(why) if !shows_failure(&facts).await => ServiceState::Unknown(why),
             Verdict::Doubtful(why) | Verdict::Fails(why) | Verdict::Removed(why) => {

@@ -1,8 +1,8 @@
 //! Reads every fact on request, outside any incident.
 
 use super::State;
+use hale_facts::facts::{Facts, NAMES};
 use hale_host::Target;
-use hale_host::facts::{Facts, NAMES};
 use hale_model::{ServiceName, redact};
 use ractor::RpcReplyPort;
 use serde_json::{Map, Value, json};
@@ -44,7 +44,7 @@ impl State {
         tokio::spawn(async move {
             let names: Vec<String> = NAMES.iter().map(ToString::to_string).collect();
             let mut snapshot = facts.snapshot(&names).await;
-            let mask = hale_host::known_good::mask_of(&facts).await;
+            let mask = hale_facts::facts::snapshots::mask_of(&facts).await;
             for value in snapshot.values.values_mut() {
                 mask.apply_to_fact(value);
             }

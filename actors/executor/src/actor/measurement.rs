@@ -7,13 +7,13 @@ use super::State;
 use super::shared::{Shared, wall};
 use crate::facts::Cache;
 use crate::plan;
-use hale_host::facts::cause::{Cause, Kind};
-use hale_host::facts::{Facts, Read, Signs};
-use hale_host::health::FailureKind;
+use hale_facts::facts::cause::{Cause, Kind};
+use hale_facts::facts::{Facts, Read, Signs};
 use hale_host::proc::system::stretched;
 use hale_model::cause::{Origin, Restart};
 use hale_model::diagnosis::{Blame, Condition, Diagnosis};
 use hale_model::{Consumer, Digest, Incident, IncidentId, redact};
+use hale_services::health::FailureKind;
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -100,7 +100,7 @@ async fn measure(shared: &Shared, facts: &Facts, incident: &Incident) -> Diagnos
         measured.changes = Some(recorded.into_iter().take(MAX_ITEMS).collect());
     }
 
-    let mask = hale_host::known_good::mask_of(facts).await;
+    let mask = hale_facts::facts::snapshots::mask_of(facts).await;
     for holder in measured.holders.iter_mut().flatten() {
         holder.name = mask.apply(&holder.name);
         holder.text = mask.apply_to_statement(&holder.text);

@@ -5,8 +5,8 @@
 use super::subject::Subject;
 use super::{Guards, Reading, Verdict, approval, stem};
 use crate::actions::now;
+use hale_facts::facts::listener;
 use hale_host::Target;
-use hale_host::facts::listener;
 use hale_model::duration;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -6,14 +6,14 @@ use super::{Guards, Reading, Steps, Verdict, approval};
 use crate::consent::{self, Consent, Terms};
 use crate::journal::Phase;
 use crate::run::Point;
-use hale_host::facts::Facts;
-use hale_host::health::FailureKind;
+use hale_facts::facts::Facts;
 use hale_host::{Optional, ReadError};
 use hale_model::cause::Kind;
 use hale_model::decision::CONSENT_GATE;
 use hale_playbooks::effects::Effect;
 use hale_playbooks::language::Step;
 use hale_playbooks::steps::Subject as StepSubject;
+use hale_services::health::FailureKind;
 
 impl Guards<'_> {
     /// Requires approval of steps that would end a running process without consent.

@@ -68,7 +68,7 @@ impl Guards<'_> {
             if matches!(effect, Effect::Restart(_))
                 && due.contains(effect)
                 && subject.has_crashed().await == Ok(false)
-                && let Ok(risks) = Box::pin(hale_host::known_good::risks::of_start(&facts)).await
+                && let Ok(risks) = Box::pin(hale_facts::facts::risks::of_start(&facts)).await
                 && let Some(risk) = risks.iter().find(|risk| risk.blocks_start)
             {
                 let why = format!("{} would not start again: {}", subject.name, risk.problem);

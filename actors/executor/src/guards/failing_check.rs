@@ -4,9 +4,9 @@
 use super::subject::Subject;
 use super::{Checks, Guards, Purpose, Reading, Verdict, approval};
 use crate::actions::now;
+use hale_facts::facts::{cause, health};
 use hale_host::ReadError;
 use hale_host::container::Health;
-use hale_host::facts::{cause, health};
 use hale_model::decision::OVERLOAD_GATE;
 use hale_playbooks::language::Impact;
 use std::time::Duration;

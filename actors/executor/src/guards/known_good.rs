@@ -5,13 +5,13 @@ mod hazard;
 
 use super::subject::Subject;
 use super::{Answer, Guards, Steps, Verdict, runner, target_of, unknown_gate};
-use hale_host::known_good::Store;
 use hale_host::proc::{self, mounts};
 use hale_host::unit::propagation;
 use hale_host::{ReadError, reading};
 use hale_model::{Decision, Gate, ServiceName};
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::language::Step;
+use hale_snapshots::known_good::Store;
 use hazard::Hazard;
 use serde_json::Value;
 use std::path::Path;

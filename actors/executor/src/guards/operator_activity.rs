@@ -2,9 +2,10 @@
 
 use super::{Reading, Stop, runner};
 use crate::run::ActionResult;
+use hale_facts::startup;
+use hale_host::systemd;
 use hale_host::unit::state;
 use hale_host::work::operator::{self, ManualWork};
-use hale_host::{startup, systemd};
 use hale_playbooks::Env;
 use serde_json::json;
 use std::collections::BTreeSet;

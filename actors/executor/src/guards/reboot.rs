@@ -22,7 +22,7 @@ impl Guards<'_> {
             };
 
             let facts = self.facts_about(&subject);
-            let hazard = Box::pin(hale_host::boot::hazard::of(&facts)).await?;
+            let hazard = Box::pin(hale_facts::boot_hazard::of(&facts)).await?;
             let terms = self.terms(&subject).await;
             let unset = || (!terms.has_extended_restarts).then(|| NOT_EXTENDED.into());
             let Some(reason) = hazard.or_else(unset) else {

@@ -1,12 +1,12 @@
 //! Which restores need approval, whichever playbook has the step. `docs/restores.md` has the table.
 
 use super::{Guards, NOT_EXTENDED, Permit, Reading, Verdict, gate, withdrawal_gate};
-use hale_host::facts::restore::{Question, Row};
 use hale_model::Gate;
 use hale_model::decision::{ObjectionKind, REST_GATE};
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::steps::Subject;
 use hale_playbooks::{Remedy, Step};
+use hale_snapshots::safety::{Question, Row};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::Path;

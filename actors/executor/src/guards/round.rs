@@ -4,7 +4,7 @@ use super::subject::Subject;
 use super::{Guards, Verdict, runner};
 use crate::actions::lock;
 use crate::facts::Cache;
-use hale_host::facts::Facts;
+use hale_facts::facts::Facts;
 use hale_host::unit::state;
 use hale_host::{Properties, ReadError};
 use hale_model::Route;

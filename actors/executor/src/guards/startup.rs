@@ -3,10 +3,10 @@
 use super::subject::Subject;
 use super::{Checks, Guards, Purpose, Reading, Verdict, runner};
 use crate::actions::{lock, now};
-use hale_host::facts::cause::Kind;
+use hale_facts::facts::cause::Kind;
+use hale_facts::startup::progress::{Observation, Tracker};
+use hale_facts::startup::{Startup, quiet};
 use hale_host::proc::{self, Process};
-use hale_host::startup::progress::{Observation, Tracker};
-use hale_host::startup::{Startup, quiet};
 use hale_host::{Properties, ReadError};
 use hale_model::execution::Mode;
 use hale_playbooks::Remedy;

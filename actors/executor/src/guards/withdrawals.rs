@@ -140,13 +140,15 @@ impl Guards<'_> {
                 continue;
             }
             let facts = self.facts_with_unit(&subject);
-            if *is_ended && Box::pin(work::pause::refuses_requests(&facts)).await? {
+            if *is_ended && Box::pin(hale_facts::pause::refuses_requests(&facts)).await? {
                 let name = &subject.name;
                 return Ok(Some(format!(
                     "{name} responds with status 503, so it may have been switched off"
                 )));
             }
-            if let Some(sign) = Box::pin(work::pause::sign(&facts, subject.pids().await?)).await? {
+            if let Some(sign) =
+                Box::pin(hale_facts::pause::sign(&facts, subject.pids().await?)).await?
+            {
                 return Ok(Some(format!("{} may be paused: {sign}", subject.name)));
             }
         }

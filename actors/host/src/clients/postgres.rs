@@ -31,7 +31,7 @@ use tokio::time::timeout;
 use tokio_postgres::Client;
 
 /// The message with which a client requests TLS.
-pub(crate) const SSL_REQUEST: &[u8] = b"\0\0\0\x08\x04\xd2\x16\x2f";
+pub const SSL_REQUEST: &[u8] = b"\0\0\0\x08\x04\xd2\x16\x2f";
 const APPLICATION_NAME: &str = "hale-executor";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a denied login, except for steps. The server logs each one as a fatal error, so
@@ -57,7 +57,7 @@ pub struct DatabaseConfig {
 
 /// How facts reach a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Server {
+pub enum Server {
     /// By the name of a configured database.
     Database(String),
     /// By its host or socket directory and its port, without a login.
@@ -153,7 +153,7 @@ impl Databases {
 
     /// Returns the server that the target is or uses. Unlike [`Self::choose`], it does not take
     /// another service's database for a target that is a PostgreSQL server itself.
-    pub(crate) fn locate(&self, target: &Target) -> Option<Located<Server>> {
+    pub fn locate(&self, target: &Target) -> Option<Located<Server>> {
         let own = super::service(target).and_then(|service| self.of(&service));
         let has_options = super::options(target, "postgres_connect").is_some();
         let is_target = own.is_some() || has_options || super::is_server(target, "postgresql");
@@ -168,7 +168,7 @@ impl Databases {
     }
 
     /// Tests whether the server accepts a new connection.
-    pub(crate) async fn ping(&self, server: &Server) -> Result<(), Error> {
+    pub async fn ping(&self, server: &Server) -> Result<(), Error> {
         let (host, port) = match server {
             Server::Database(name) => return self.connect_unless_denied(name).await.map(drop),
             Server::Address(host, port) => (host, *port),
@@ -182,7 +182,7 @@ impl Databases {
     }
 
     /// Runs a fact's query in a read-only transaction.
-    pub(crate) async fn read(
+    pub async fn read(
         &self,
         name: &str,
         text: &str,

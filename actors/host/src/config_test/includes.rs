@@ -8,13 +8,15 @@ const DIRECTIVES: &str = "include includeoptional includeconfig includedir inclu
 
 /// The paths in one file. They can be relative, and globs.
 #[derive(Debug, Default)]
-pub(crate) struct Includes<'a> {
-    pub(crate) paths: Vec<&'a str>,
+pub struct Includes<'a> {
+    /// The files, directories and patterns that it includes.
+    pub paths: Vec<&'a str>,
     /// Apache's directory for relative paths.
-    pub(crate) server_root: Option<&'a str>,
+    pub server_root: Option<&'a str>,
 }
 
-pub(crate) fn parse(text: &str) -> Includes<'_> {
+/// Returns what a configuration file includes.
+pub fn parse(text: &str) -> Includes<'_> {
     let mut found = Includes::default();
     // A directive's arguments can start on a later line, and rsyslog's extend to a parenthesis.
     let (mut is_pending, mut is_in_call) = (false, false);
@@ -46,7 +48,7 @@ pub(crate) fn parse(text: &str) -> Includes<'_> {
 }
 
 /// Splits a line at `;`, `{` and `}` outside quotes, and drops its comment.
-pub(crate) fn statements(line: &str) -> Vec<&str> {
+pub fn statements(line: &str) -> Vec<&str> {
     let (mut all, mut start, mut quote, mut previous) = (vec![], 0, None, ' ');
     for (at, c) in line.char_indices().chain([(line.len(), '\n')]) {
         let is_comment = quote.is_none() && c == '#' && (previous.is_whitespace() || at == start);
@@ -65,7 +67,7 @@ pub(crate) fn statements(line: &str) -> Vec<&str> {
 }
 
 /// Splits a statement into words. Quoted text is one word.
-pub(crate) fn words(statement: &str) -> impl Iterator<Item = &str> {
+pub fn words(statement: &str) -> impl Iterator<Item = &str> {
     let parts = statement.split(['"', '\'']).enumerate();
     let words = parts.flat_map(|(index, part)| {
         part.split(move |c: char| index % 2 == 0 && (c.is_whitespace() || "=(),\\".contains(c)))

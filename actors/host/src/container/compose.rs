@@ -15,7 +15,8 @@ pub struct Member {
 }
 
 impl Member {
-    pub(crate) fn project(&self) -> &str {
+    /// Returns the name of its Compose project.
+    pub fn project(&self) -> &str {
         &self.project
     }
 
@@ -46,7 +47,7 @@ impl Member {
     }
 
     /// Returns whether it declares that it needs another.
-    pub(crate) fn needs(&self, other: &Self) -> bool {
+    pub fn needs(&self, other: &Self) -> bool {
         self.project == other.project && self.depends_on.contains(&other.service)
     }
 }

@@ -80,14 +80,14 @@ impl Definition {
     }
 
     /// Adds what an older release did not record, from a later reading of the same settings.
-    pub(crate) fn complete(&mut self, now: &Self) {
+    pub fn complete(&mut self, now: &Self) {
         if self.inheritable.is_none() && now.changes_since(self).is_empty() {
             self.inheritable.clone_from(&now.inheritable);
         }
     }
 
     /// Returns each difference from an earlier definition, as a subject and a predicate.
-    pub(crate) fn changes_since(&self, old: &Self) -> Vec<(String, String)> {
+    pub fn changes_since(&self, old: &Self) -> Vec<(String, String)> {
         let mut changes = vec![];
         if self.command != old.command {
             changes.push(("container command".to_owned(), "changed".to_owned()));

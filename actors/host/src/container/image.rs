@@ -6,15 +6,18 @@ use crate::ReadError;
 use hale_model::Timestamp;
 use serde_json::Value;
 
-pub(crate) struct Image {
+/// An image of Docker.
+pub struct Image {
     pub(crate) id: String,
-    pub(crate) built_at: Timestamp,
+    /// When it was built.
+    pub built_at: Timestamp,
     /// When it was last given a name on this host. Docker does not record that for every pull.
-    pub(crate) named_at: Option<Timestamp>,
+    pub named_at: Option<Timestamp>,
 }
 
 impl Image {
-    pub(crate) async fn inspect(name: &str) -> Result<Self, ReadError> {
+    /// Reads an image by its name or ID.
+    pub async fn inspect(name: &str) -> Result<Self, ReadError> {
         let found = json(&Box::pin(send("GET", &format!("/images/{name}/json"), "")).await?)?;
         let time = |value: &Value| {
             let at = text(value)?.parse::<Timestamp>().ok();
@@ -30,7 +33,7 @@ impl Image {
 
 impl super::Container {
     /// Returns when Docker created it from its image.
-    pub(crate) async fn created_at(&self) -> Result<Timestamp, ReadError> {
+    pub async fn created_at(&self) -> Result<Timestamp, ReadError> {
         let resource = format!("/containers/{}/json", self.id);
         let found = json(&Box::pin(send("GET", &resource, "")).await?)?;
         let at = text(&found["Created"]).and_then(|at| at.parse().ok());

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 const ID_BYTES: usize = 64;
 
 /// Returns the name of the container that a command line runs.
-pub(crate) fn named_in(command: &str) -> Option<&str> {
+pub fn named_in(command: &str) -> Option<&str> {
     let words: Vec<&str> = command.split([' ', '=']).collect();
     Engine::named(words.first()?.rsplit('/').next()?)?;
     let name = match words.iter().position(|word| *word == "--name") {

@@ -35,8 +35,7 @@ const ORCHESTRATORS: [(&str, &str); 4] = [
 ];
 
 /// The life cycle of a container.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "the engines use these names")]
 pub enum State {
@@ -50,8 +49,7 @@ pub enum State {
 }
 
 /// The result of a container's own health check.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "the engines use these names")]
 pub enum Health {
@@ -75,8 +73,7 @@ pub struct Forward {
 
 /// The service's Docker or Podman container. It applies if the setting `container` names one that
 /// exists, and its engine runs.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, schemars::JsonSchema)]
 pub struct Container {
     /// Its name.
     pub name: String,

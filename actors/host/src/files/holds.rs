@@ -12,8 +12,7 @@ use std::sync::LazyLock;
 const SAMPLE_BYTES: usize = 16 << 10;
 
 /// Why a file must be kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Reason {
     /// It is protected, or a name or a note asks to keep it.
@@ -31,8 +30,7 @@ pub enum Reason {
 }
 
 /// A file that must be kept.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, PartialEq, Serialize, schemars::JsonSchema)]
 pub struct Hold {
     /// The file, or the note or marker that protects its directory.
     pub path: String,

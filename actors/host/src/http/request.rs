@@ -58,11 +58,11 @@ pub struct Request {
 #[derive(Clone)]
 pub struct Access {
     /// The configured headers and the login.
-    pub(crate) headers: Vec<(String, String)>,
+    pub headers: Vec<(String, String)>,
     /// It is absent for plain HTTP.
-    pub(crate) tls: Option<ClientConfig>,
+    pub tls: Option<ClientConfig>,
     /// The name for which TLS asks.
-    pub(crate) server_name: String,
+    pub server_name: String,
 }
 
 impl fmt::Debug for Request {
@@ -94,12 +94,13 @@ impl Request {
         &self.url
     }
 
-    pub(crate) fn is_https(&self) -> bool {
+    /// Returns whether its URL is an HTTPS one.
+    pub fn is_https(&self) -> bool {
         self.url.scheme() == "https"
     }
 
     /// Returns the URL without its query, which can hold a token.
-    pub(crate) fn target(&self) -> String {
+    pub fn target(&self) -> String {
         match self.is_https() {
             true => self
                 .written
@@ -111,14 +112,15 @@ impl Request {
         }
     }
 
-    pub(crate) fn endpoint(&self) -> (String, u16) {
+    /// Returns the host and the port that it connects to.
+    pub fn endpoint(&self) -> (String, u16) {
         let host = self.url.host_str().unwrap_or_default();
         let port = self.url.port_or_known_default().unwrap_or_default();
         (host.trim_matches(['[', ']']).to_owned(), port)
     }
 
     /// Returns the name under which a pass is recorded. Other settings make it another check.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         let address = crate::text::excerpt(&self.written);
         if self.options == Options::default() {
             return address;
@@ -134,13 +136,13 @@ impl Request {
     }
 
     /// Returns the name in the `Host` header, or else in the URL.
-    pub(crate) fn server_name(&self) -> String {
+    pub fn server_name(&self) -> String {
         let named = self.header("host").and_then(host_name);
         named.unwrap_or_else(|| self.endpoint().0)
     }
 
     /// Returns whether it sends something with which another client could log in.
-    pub(crate) fn has_login(&self) -> bool {
+    pub fn has_login(&self) -> bool {
         self.options.credentials.has_login()
             || !self.options.header_files.is_empty()
             || self.header("authorization").is_some()
@@ -283,7 +285,7 @@ impl Request {
     }
 
     /// Returns the bytes to send.
-    pub(crate) fn head(&self, configured: &[(String, String)]) -> String {
+    pub fn head(&self, configured: &[(String, String)]) -> String {
         let method = if self.options.is_head { "HEAD" } else { "GET" };
         let path = &self.url[Position::BeforePath..Position::AfterQuery];
         let mut headers = vec![

@@ -38,7 +38,7 @@ impl Supervisor {
 
     /// Returns whether a program's process was stopped on request or has crashed, if the log shows
     /// either.
-    pub(crate) async fn has_stopped(&self, program: &str, pid: i32) -> Option<bool> {
+    pub async fn has_stopped(&self, program: &str, pid: i32) -> Option<bool> {
         match self {
             Self::Supervisord(socket) => {
                 of_supervisord(&supervisor::log(socket).await?, program, pid)

@@ -38,7 +38,7 @@ impl Supervisor {
     }
 
     /// Returns the programs that pm2 would start from its saved list.
-    pub(crate) fn saved_programs(&self) -> Vec<String> {
+    pub fn saved_programs(&self) -> Vec<String> {
         let Self::Pm2(home) = self else {
             return vec![];
         };

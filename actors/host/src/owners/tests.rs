@@ -2,7 +2,7 @@ use super::*;
 
 /// Attributes the processes of a table with the columns PID, parent, session, user, service and
 /// command.
-pub(crate) fn owners(table: &str) -> Owners {
+fn owners(table: &str) -> Owners {
     let (mut members, mut commands) = (BTreeMap::new(), BTreeMap::new());
     for line in table.lines() {
         let row: Vec<&str> = line.trim().splitn(6, ' ').collect();

@@ -44,7 +44,7 @@ impl Control {
     }
 
     /// Returns the control of a group's members.
-    pub(crate) fn of_group(gid: u32) -> Self {
+    pub fn of_group(gid: u32) -> Self {
         let mut control = Self::default();
         control.add(Principal::Group(gid));
         control

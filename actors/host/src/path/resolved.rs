@@ -277,7 +277,7 @@ impl Resolved {
     }
 
     /// Returns who chose this file, by naming it or by placing a symbolic link.
-    pub(crate) fn named_by(&self) -> Control {
+    pub fn named_by(&self) -> Control {
         let mut control = Control::default();
         for steering in self.steering.iter().filter(|s| s.limits(Access::Own)) {
             control.add(steering.principal);
@@ -286,7 +286,7 @@ impl Resolved {
     }
 
     /// Returns the symbolic links on the way to this file, in order, and the file if it is one.
-    pub(crate) fn symbolic_links(&self) -> impl Iterator<Item = Self> {
+    pub fn symbolic_links(&self) -> impl Iterator<Item = Self> {
         let all = self.passed.iter().chain([&self.inode]);
         all.filter(|i| i.metadata.is_symlink()).map(|inode| Self {
             inode: Arc::clone(inode),

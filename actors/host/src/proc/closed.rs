@@ -41,25 +41,30 @@ pub(crate) struct Closed {
 
 /// The same for a reader that keeps only counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Totals {
-    pub(crate) local: SocketAddr,
-    pub(crate) peer: SocketAddr,
+pub struct Totals {
+    /// The address of this end.
+    pub local: SocketAddr,
+    /// The address of the other end.
+    pub peer: SocketAddr,
     /// This and the next counter include 1 for a FIN.
-    pub(crate) bytes_acked: u64,
-    pub(crate) bytes_received: u64,
+    pub bytes_acked: u64,
+    /// The bytes that this end has received.
+    pub bytes_received: u64,
     /// The time since data was last sent, or else since the connection began.
-    pub(crate) sent_ago: Duration,
-    pub(crate) received_ago: Duration,
+    pub sent_ago: Duration,
+    /// The time since it last received data.
+    pub received_ago: Duration,
     /// The data segments of the side that has sent fewer, or 0 before Linux 4.6.
-    pub(crate) turns: u32,
+    pub turns: u32,
 }
 
 /// A subscription to the connections that close in this network namespace.
 #[derive(Debug)]
-pub(crate) struct Subscription(OwnedFd);
+pub struct Subscription(OwnedFd);
 
 impl Subscription {
-    pub(crate) fn open() -> Result<Self, ReadError> {
+    /// Subscribes to the kernel's reports of closed TCP sockets.
+    pub fn open() -> Result<Self, ReadError> {
         let open = || -> Result<Self, Errno> {
             let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
             let socket = net::socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?;
@@ -77,7 +82,7 @@ impl Subscription {
     }
 
     /// Like [`Self::drain`], for at most `limit` connections.
-    pub(crate) fn drain_totals(&self, limit: usize) -> (Vec<Totals>, bool) {
+    pub fn drain_totals(&self, limit: usize) -> (Vec<Totals>, bool) {
         self.read(limit, parse_totals)
     }
 

@@ -50,7 +50,7 @@ fn written(pid: i32) -> Result<impl Iterator<Item = (String, Metadata)>, ReadErr
 }
 
 /// Returns whether a file is in a directory that holds no persistent data.
-pub(crate) fn is_outside_data(file: &std::path::Path) -> bool {
+pub fn is_outside_data(file: &std::path::Path) -> bool {
     NON_DATA_DIRS.iter().any(|root| file.starts_with(root))
 }
 

@@ -8,16 +8,16 @@ use std::os::unix::fs::MetadataExt;
 
 /// A network namespace. The default is that of this process.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Network {
+pub struct Network {
     /// Its inode, or 0 for that of this process.
-    pub(crate) id: u64,
+    pub id: u64,
     /// One of its processes.
     pid: i32,
 }
 
 impl Network {
     /// Returns the namespace of a process.
-    pub(crate) fn of(pid: i32) -> Result<Self, ReadError> {
+    pub fn of(pid: i32) -> Result<Self, ReadError> {
         if super::of(pid).shares(View::Network)? {
             return Ok(Self::default());
         }
@@ -26,12 +26,12 @@ impl Network {
     }
 
     /// Returns whether it is that of this process.
-    pub(crate) fn is_own(self) -> bool {
+    pub fn is_own(self) -> bool {
         self.id == 0
     }
 
     /// Runs `read` in the namespace, on a thread that then ends. A socket that it opens stays there.
-    pub(crate) fn run<T: Send>(
+    pub fn run<T: Send>(
         self,
         read: impl FnOnce() -> Result<T, ReadError> + Send,
     ) -> Result<T, ReadError> {

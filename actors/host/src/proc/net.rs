@@ -57,7 +57,7 @@ pub(super) fn tcp_table() -> Result<Vec<TcpSocket>, ReadError> {
 }
 
 /// Returns the TCP sockets in the network namespace of a process.
-pub(crate) fn tcp_of(process: ProcessDir) -> Result<Vec<TcpSocket>, ReadError> {
+pub fn tcp_of(process: ProcessDir) -> Result<Vec<TcpSocket>, ReadError> {
     let read = |name: &str| {
         TcpNetEntries::from_file(process.path(name), procfs::current_system_info())
             .map(|table| table.0)
@@ -111,7 +111,7 @@ pub fn tcp_count() -> Result<u64, ReadError> {
 }
 
 /// Returns the number of sockets of all families.
-pub(crate) fn socket_count() -> Result<u64, ReadError> {
+pub fn socket_count() -> Result<u64, ReadError> {
     const PATH: &str = "/proc/net/sockstat";
     let text = file::text(PATH)?;
     let count = text.split_ascii_whitespace().nth(2).unwrap_or_default();
@@ -135,12 +135,12 @@ pub fn listeners() -> Result<Vec<TcpSocket>, ReadError> {
 }
 
 /// Returns the TCP connections that only the peer has closed, if the kernel has sock_diag(7).
-pub(crate) fn half_closed() -> Option<Vec<TcpSocket>> {
+pub fn half_closed() -> Option<Vec<TcpSocket>> {
     sock_diag::list(1 << TcpState::CloseWait as u32)
 }
 
 /// Returns whether the kernel has sock_diag(7) for TCP. Asking also loads its modules.
-pub(crate) fn has_diagnostics() -> bool {
+pub fn has_diagnostics() -> bool {
     sock_diag::list(sock_diag::LISTENING).is_some()
 }
 
@@ -262,7 +262,7 @@ pub fn own_addresses() -> Result<Vec<IpAddr>, ReadError> {
 }
 
 /// Returns the same for the network namespace of a process.
-pub(crate) fn addresses_of(process: ProcessDir) -> Result<Vec<IpAddr>, ReadError> {
+pub fn addresses_of(process: ProcessDir) -> Result<Vec<IpAddr>, ReadError> {
     let v4 = file::text(&process.path("net/fib_trie"))?;
     let v6 = file::text(&process.path("net/if_inet6")).optional()?;
     Ok(parse_addresses(&v4, &v6.unwrap_or_default()))

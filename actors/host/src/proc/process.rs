@@ -197,7 +197,7 @@ impl ProcessDir {
     }
 
     /// Reads the list of its mappings (proc_pid_maps(5)).
-    pub(crate) fn maps(self) -> Result<String, ReadError> {
+    pub fn maps(self) -> Result<String, ReadError> {
         file::text(&self.path("maps"))
     }
 
@@ -256,7 +256,7 @@ impl ProcessDir {
     }
 
     /// Returns a directory as the process sees it, and whether that is empty. No link leads out of its root.
-    pub(crate) fn directory(self, path: &str) -> std::io::Result<(std::fs::Metadata, bool)> {
+    pub fn directory(self, path: &str) -> std::io::Result<(std::fs::Metadata, bool)> {
         use rustix::fs::{Dir, Mode, OFlags, ResolveFlags, openat2};
         let root = std::fs::File::open(self.path("root"))?;
         let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;

@@ -101,7 +101,7 @@ fn parse(message: &[u8]) -> Option<TcpSocket> {
 
 /// Returns the socket that would receive a connection, without blocking. `None` proves nothing: the
 /// kernel may lack the interface, and it omits a socket that is bound to a device.
-pub(crate) fn listener(address: SocketAddr) -> Option<TcpSocket> {
+pub fn listener(address: SocketAddr) -> Option<TcpSocket> {
     let socket = request(address, LISTENING, 0)?;
     parse(receive(&socket, &mut [0; 512])?).filter(|found| found.state == TcpState::Listen)
 }

@@ -19,7 +19,7 @@ const ATTRIBUTE_HEADER_BYTES: usize = 4;
 
 /// Returns the path of the server that has accepted a socket's connection. `None` proves nothing:
 /// the socket may be of another family, or the server may not have accepted it yet.
-pub(crate) fn server_of(inode: u64) -> Option<String> {
+pub fn server_of(inode: u64) -> Option<String> {
     let peer = attribute(u32::try_from(inode).ok()?, UDIAG_SHOW_PEER, UNIX_DIAG_PEER)?;
     let peer = u32::from_ne_bytes(field(&peer, 0)?);
 

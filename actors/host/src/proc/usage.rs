@@ -163,7 +163,7 @@ pub(crate) fn locked_workers(pid: i32) -> Result<Option<Vec<i32>>, ReadError> {
 }
 
 /// Returns whether every thread of a process waits for such a lock, so that none can release it.
-pub(crate) fn is_locked(pid: i32) -> Result<bool, ReadError> {
+pub fn is_locked(pid: i32) -> Result<bool, ReadError> {
     for id in super::of(pid).thread_ids()? {
         if !Call::of(pid, id)?.awaits_own_lock() {
             return Ok(false);
@@ -174,7 +174,7 @@ pub(crate) fn is_locked(pid: i32) -> Result<bool, ReadError> {
 
 /// How all the threads of a process wait, if none of them listens for input or for time to pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Standstill {
+pub enum Standstill {
     /// A thread can go on, or cannot be read.
     None,
     /// It waits for a child, as a wrapper script does.
@@ -189,7 +189,7 @@ pub(crate) enum Standstill {
 
 /// Classifies the waits of a process. Only its own code can release a private lock, so from outside,
 /// only a signal can.
-pub(crate) fn standstill(pid: i32) -> Result<Standstill, ReadError> {
+pub fn standstill(pid: i32) -> Result<Standstill, ReadError> {
     // Bit N-1 stands for signal N: HUP, USR1, USR2, CONT, TSTP, TTIN, TTOU, and those from SIGRTMIN on.
     const CONTROL_SIGNALS: u64 =
         1 | (1 << 9) | (1 << 11) | (1 << 17) | (0b111 << 19) | (u64::MAX << 33);
@@ -230,7 +230,7 @@ pub(crate) fn standstill(pid: i32) -> Result<Standstill, ReadError> {
 
 /// Returns whether a process's main thread sleeps, and it handles a signal that means only what a
 /// program makes of it. A worker that such a signal has quieted waits like this.
-pub(crate) fn sleeps_for_a_signal(pid: i32) -> Result<bool, ReadError> {
+pub fn sleeps_for_a_signal(pid: i32) -> Result<bool, ReadError> {
     // Bit N-1 stands for signal N: USR1, USR2 and TSTP.
     const USER_SIGNALS: u64 = (1 << 9) | (1 << 11) | (1 << 19);
 

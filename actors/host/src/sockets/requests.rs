@@ -11,7 +11,7 @@ const MIN_WAIT_MS: u64 = 900;
 /// response.
 const RESPONSE_TAIL_MS: u64 = 20;
 /// The start of the ephemeral port range (`ip_local_port_range`), which clients use.
-pub(crate) const MIN_EPHEMERAL_PORT: u16 = 32768;
+pub const MIN_EPHEMERAL_PORT: u16 = 32768;
 
 /// Returns the addresses of the hosts that have not responded to these processes or are
 /// unreachable.

@@ -10,15 +10,12 @@ use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 /// Performs the handshake with the server of this name.
-pub(crate) async fn connect(
-    stream: TcpStream,
-    name: &str,
-) -> io::Result<Box<TlsStream<TcpStream>>> {
+pub async fn connect(stream: TcpStream, name: &str) -> io::Result<Box<TlsStream<TcpStream>>> {
     super::connect(config()?, stream, name).await
 }
 
 /// Returns the settings of a client that has no certificate, and accepts any.
-pub(crate) fn config() -> io::Result<ClientConfig> {
+pub fn config() -> io::Result<ClientConfig> {
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
     let config = config.with_safe_default_protocol_versions();
     let config = config.map_err(io::Error::other)?.dangerous();
@@ -27,7 +24,7 @@ pub(crate) fn config() -> io::Result<ClientConfig> {
 }
 
 /// Makes a client accept every certificate.
-pub(crate) fn accepting_any(mut config: ClientConfig) -> ClientConfig {
+pub fn accepting_any(mut config: ClientConfig) -> ClientConfig {
     let verifier = Arc::new(AnyCertificate);
     config.dangerous().set_certificate_verifier(verifier);
     config

@@ -11,28 +11,32 @@ use x509_cert::{Certificate, TbsCertificate, Version, time::Time};
 
 /// A parsed certificate. Its signature has not been checked.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct X509 {
-    pub(crate) der: Vec<u8>,
+pub struct X509 {
+    /// The whole certificate, in DER.
+    pub der: Vec<u8>,
     /// The encoded name of the issuer.
-    pub(crate) issuer: Vec<u8>,
+    pub issuer: Vec<u8>,
     /// The encoded `SubjectPublicKeyInfo`.
-    pub(crate) public_key: Vec<u8>,
-    pub(crate) not_before: Timestamp,
-    pub(crate) not_after: Timestamp,
+    pub public_key: Vec<u8>,
+    /// The start of its validity.
+    pub not_before: Timestamp,
+    /// The end of its validity.
+    pub not_after: Timestamp,
     /// The alternative names, or else the common name.
-    pub(crate) names: Vec<String>,
+    pub names: Vec<String>,
     /// Whether it has version 1, and so no extensions.
     pub(crate) is_version_1: bool,
 }
 
 /// Returns a certificate without the settings that OpenSSL appends to a trusted one.
-pub(crate) fn without_trust_settings(der: &[u8]) -> Option<Vec<u8>> {
+pub fn without_trust_settings(der: &[u8]) -> Option<Vec<u8>> {
     let first = AnyRef::decode(&mut der::SliceReader::new(der).ok()?).ok()?;
     first.to_der().ok()
 }
 
 impl X509 {
-    pub(crate) fn parse(der: &[u8]) -> Option<Self> {
+    /// Parses a certificate in DER.
+    pub fn parse(der: &[u8]) -> Option<Self> {
         let body = Certificate::from_der(der).ok()?.tbs_certificate;
         let time = |at: Time| Timestamp::from_secs(at.to_unix_duration().as_secs().cast_signed());
         Some(Self {
@@ -71,7 +75,7 @@ impl X509 {
     }
 
     /// Returns whether it is valid for a name, directly or by a wildcard.
-    pub(crate) fn covers(&self, name: &str) -> bool {
+    pub fn covers(&self, name: &str) -> bool {
         let wildcard = name
             .split_once('.')
             .map(|(_, domain)| format!("*.{domain}"));
@@ -126,8 +130,8 @@ mod tests {
 
     #[test]
     fn names_signatures_and_both_forms_of_time_are_read() {
-        let old = X509::parse(&der(include_str!("../facts/certificate/samples/old.pem"))).unwrap();
-        let new = X509::parse(&der(include_str!("../facts/certificate/samples/new.pem"))).unwrap();
+        let old = X509::parse(&der(include_str!("samples/old.pem"))).unwrap();
+        let new = X509::parse(&der(include_str!("samples/new.pem"))).unwrap();
         let days = |c: &X509| c.not_after.since(c.not_before).as_secs() / 86_400;
         assert_eq!((days(&old), days(&new)), (1, 36_500));
         let provider = rustls::crypto::aws_lc_rs::default_provider();
@@ -140,7 +144,7 @@ mod tests {
 
     #[test]
     fn damaged_certificates_cause_no_panic() {
-        let der = der(include_str!("../facts/certificate/samples/old.pem"));
+        let der = der(include_str!("samples/old.pem"));
         for at in 0..der.len() {
             assert_eq!(X509::parse(&der[..at]), None);
             let mut damaged = der.clone();

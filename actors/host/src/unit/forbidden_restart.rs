@@ -54,7 +54,7 @@ fn ending(unit: &Properties) -> Option<(String, String)> {
 }
 
 /// Returns the drop-in, or the administrator's unit file, that sets `Restart=no`.
-pub(crate) fn file_with_restart_no(unit: &Properties) -> Result<Option<&str>, ReadError> {
+pub fn file_with_restart_no(unit: &Properties) -> Result<Option<&str>, ReadError> {
     let is_shipped = |file: &str| SHIPPED_UNITS.iter().any(|root| file.starts_with(root));
     let own = unit.list("FragmentPath").filter(|file| !is_shipped(file));
     let says_no = |line: &str| {

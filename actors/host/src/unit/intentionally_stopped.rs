@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 /// The unit properties that [`reason`] reads.
 pub const PROPERTIES: &str = "UnitFileState,ActiveEnterTimestampMonotonic,FragmentPath,DropInPaths";
 /// The reason for a unit that may only be waiting for a socket, or that no one has enabled.
-pub(crate) const NEVER_STARTED: &str = "it is disabled and has not been started since boot";
+pub const NEVER_STARTED: &str = "it is disabled and has not been started since boot";
 /// The directory in which symbolic links enable units.
 const UNIT_LINK_DIR: &str = "/etc/systemd/system";
 /// Disabling a unit up to this long before stopping it, or any time after, is one operation.

@@ -155,7 +155,7 @@ fn changed_between(
 }
 
 /// Returns the files that a unit probably reads. This blocks.
-pub(crate) fn config_files(unit: &str, shown: &Properties) -> Vec<PathBuf> {
+pub fn config_files(unit: &str, shown: &Properties) -> Vec<PathBuf> {
     let mut files = [referenced_files(shown), config_files_named_after(unit)].concat();
     files.retain(|path| crate::path::metadata(path).is_ok_and(|found| found.is_file()));
     files

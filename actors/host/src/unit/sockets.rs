@@ -85,7 +85,7 @@ pub fn service_of(unit: &str) -> Option<String> {
 }
 
 /// Returns whether only a socket starts a service, which may therefore exit when it has no clients.
-pub(crate) async fn is_on_demand(unit: &str) -> bool {
+pub async fn is_on_demand(unit: &str) -> bool {
     static KNOWN: Mutex<BTreeMap<String, (Instant, bool)>> = Mutex::new(BTreeMap::new());
     let known = lock(&KNOWN).get(unit).copied();
     if let Some((_, known)) = known.filter(|(at, _)| at.elapsed() < MAX_AGE) {

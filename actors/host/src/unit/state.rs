@@ -82,7 +82,8 @@ pub async fn last_job(name: &str, runner: Runner) -> Result<Option<Job>, ReadErr
     }))
 }
 
-pub(crate) async fn journal(query: &Query, runner: Runner) -> Result<Vec<Entry>, ReadError> {
+/// Returns the journal's entries for a query, with their messages and the results of jobs.
+pub async fn journal(query: &Query, runner: Runner) -> Result<Vec<Entry>, ReadError> {
     let fields = "MESSAGE,MESSAGE_ID,JOB_TYPE,JOB_RESULT";
     let entries = Journal::new(runner).entries(query, fields).await;
     entries.or_else(|error| partial(error, Entry::parse_all))

@@ -4,7 +4,7 @@
 
 mod open_files;
 mod script_text;
-pub(super) mod scripts;
+pub mod scripts;
 mod unit_paths;
 
 use crate::account::Names;

@@ -1,4 +1,4 @@
-//! What the clients of each service receive, from [`hale_host::served`].
+//! What the clients of each service receive, from [`hale_services::served`].
 
 mod sensor;
 

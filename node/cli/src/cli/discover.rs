@@ -38,7 +38,7 @@ pub(super) async fn run(out: &Out) -> Exit {
     config.watch_clients();
     let services = config.telemetry.clients.iter();
     let settings = services.map(|service| service.settings.clone());
-    Box::pin(hale_host::health::answers::explore(settings.collect())).await;
+    Box::pin(hale_services::health::answers::explore(settings.collect())).await;
     let sources = Box::pin(hale_telemetry::sources::read_once(&config.telemetry)).await;
     let mut notes = discovery.skipped(&config);
     let failing = sources.iter().filter(|s| s.state == SourceState::Failing);

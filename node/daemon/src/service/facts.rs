@@ -42,7 +42,7 @@ pub(super) async fn log(n: &NodeState, service: &ServiceName) -> Reply<ServiceLo
     let facts = n.known_good.facts(service);
     let read = tokio::time::timeout(
         TIMEOUT,
-        hale_host::facts::log::recent(&facts, MAX_LOG_LINES),
+        hale_facts::facts::log::recent(&facts, MAX_LOG_LINES),
     );
     let lines = read.await.map_err(|_| timed_out("log"))?;
     let lines = lines.map_err(|e| {

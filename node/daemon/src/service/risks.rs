@@ -4,7 +4,7 @@ use super::NodeState;
 use super::backend::NodeBackend;
 use hale_api::{Code, HostRisk, Problem, Reply, RiskList, Unexamined};
 use hale_cluster::remote::{Request, Response};
-use hale_host::known_good::risks;
+use hale_facts::facts::risks;
 use hale_model::risk::Risk;
 use hale_model::{HostName, ServiceName, redact};
 use hale_pipeline::KnownGood;

@@ -7,7 +7,7 @@ use hale_decision::autonomy::Level;
 use hale_decision::choice::table::GENERAL_RESTART;
 use hale_executor::consent::Consent;
 use hale_executor::guards::AutoRevert;
-use hale_host::facts::traits::Traits;
+use hale_facts::facts::traits::Traits;
 use hale_model::{NodeMode, Route, ServiceName};
 
 /// What holds a playbook back.

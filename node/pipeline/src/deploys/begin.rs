@@ -3,13 +3,14 @@
 use super::book::{Before, Entry};
 use crate::Context;
 use hale_api::{BeginDeployRequest, Code, Problem, Reply};
-use hale_host::release::{self, Condition};
-use hale_host::served::traffic;
-use hale_host::{ReadError, known_good};
+use hale_facts::facts::snapshots;
+use hale_facts::release::{self, Condition};
+use hale_host::ReadError;
 use hale_model::access::Actor;
 use hale_model::change::{Part, State};
 use hale_model::deploy::{DEPLOY_SCHEMA, Deploy, DeployState};
 use hale_model::{Digest, ServiceName, human, redact};
+use hale_services::served::traffic;
 use hale_support::now;
 use std::time::{Duration, Instant};
 
@@ -235,7 +236,7 @@ impl Context {
         let mut is_current = facts
             .known_good()?
             .is_some_and(|known| !known.awaits_trees());
-        for change in Box::pin(known_good::differences(&facts)).await? {
+        for change in Box::pin(snapshots::differences(&facts)).await? {
             match change.state {
                 _ if change.part > Part::Configuration => {}
                 State::Unverified => is_current = false,

@@ -1,13 +1,13 @@
 //! Keeps the deploys across restarts, and tells the store of snapshots what they allow.
 
 use crate::{Dependencies, KnownGood};
-use hale_host::known_good::{Announced, Bar, Store};
-use hale_host::served::traffic::Traffic;
 use hale_model::ServiceName;
 use hale_model::access::Actor;
 use hale_model::deploy::{Deploy, DeployState};
 use hale_model::map::ServiceRef;
 use hale_model::sync::lock;
+use hale_services::served::traffic::Traffic;
+use hale_snapshots::known_good::{Announced, Bar, Store};
 use hale_storage::data_dir::write_private;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -4,13 +4,14 @@ use super::book::{Before, Entry};
 use super::judge::{Finding, Judge};
 use crate::Context;
 use hale_api::{Problem, Reply};
-use hale_host::served::traffic::{self, MIN_REQUESTS, Tally};
-use hale_host::{known_good, release};
+use hale_facts::facts::snapshots;
+use hale_facts::release;
 use hale_model::change::{Change, Part, State};
 use hale_model::deploy::{Deploy, DeployState};
 use hale_model::human::{many, span};
 use hale_model::ledger::{Answer, Command, EntryKind, Signed};
 use hale_model::{ServiceName, canonical};
+use hale_services::served::traffic::{self, MIN_REQUESTS, Tally};
 use hale_support::now;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -220,7 +221,7 @@ impl Context {
     }
 
     async fn open_changes(&self, service: &ServiceName) -> Vec<Change> {
-        let all = Box::pin(known_good::differences(&self.known_good.facts(service))).await;
+        let all = Box::pin(snapshots::differences(&self.known_good.facts(service))).await;
         all.into_iter()
             .flatten()
             .filter(|change| change.state != State::Good)

@@ -1,6 +1,6 @@
 //! Decides from a series of looks whether a release works. No I/O.
 
-use hale_host::release::{Condition, Look};
+use hale_facts::release::{Condition, Look};
 use hale_model::human::span;
 use std::time::Duration;
 

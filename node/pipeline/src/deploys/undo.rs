@@ -4,7 +4,7 @@ use super::book::Entry;
 use super::course::POLL_INTERVAL;
 use crate::Context;
 use hale_executor::actor::{Manual, Message, Start};
-use hale_host::release::{self, Condition};
+use hale_facts::release::{self, Condition};
 use hale_model::change::{PACKAGE, pin_note};
 use hale_model::deploy::{Deploy, UNDO_PLAYBOOK};
 use hale_model::{IncidentId, Outcome, OutcomeStatus, PlaybookName, ServiceName};

@@ -3,8 +3,8 @@
 use super::edges::Edges;
 use crate::Context;
 use hale_config::Config;
-use hale_host::connections::{self, Connections};
-use hale_host::facts::Facts;
+use hale_facts::connections::{self, Connections};
+use hale_facts::facts::Facts;
 use hale_host::proc::net;
 use hale_model::ServiceName;
 use hale_model::map::Source;

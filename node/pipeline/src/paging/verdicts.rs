@@ -71,7 +71,12 @@ impl Context {
         let facts = self.known_good.facts(service).watching();
         let sensor = self.checks.failing_sensor(service, now());
         let reported = sensor.map(|(name, _)| Verdict::Fails(format!("{name} fails")));
-        Box::pin(hale_host::verdict::of(&facts, now().since(since), reported)).await
+        Box::pin(hale_facts::verdict::of(
+            &facts,
+            now().since(since),
+            reported,
+        ))
+        .await
     }
 
     fn is_watched(&self, service: &ServiceName) -> bool {

@@ -3,10 +3,10 @@
 use super::entry::{Entry, kind, objection};
 use crate::actions::ActionError::{self, Invalid};
 use crate::actions::Attempt;
-use hale_host::known_good;
 use hale_host::path::{Access, Last};
 use hale_playbooks::Template;
 use hale_playbooks::steps::file::mode::FileMode;
+use hale_snapshots::known_good;
 use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid, chmod, chownat, openat};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;

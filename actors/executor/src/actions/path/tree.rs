@@ -4,9 +4,9 @@
 use super::entry::Entry;
 use super::{content, create, revert};
 use crate::actions::ActionError;
-use hale_host::known_good::tree::{Delta, Step, at};
-use hale_host::known_good::{Attributes, Goal, Objects};
 use hale_model::Digest;
+use hale_snapshots::known_good::tree::{Delta, Step, at};
+use hale_snapshots::known_good::{Attributes, Goal, Objects};
 use rustix::fs::{
     AtFlags, Mode, OFlags, fstat, fsync, mkdirat, openat, renameat, symlinkat, unlinkat,
 };

@@ -3,8 +3,8 @@
 use crate::actions::ActionError::{self, Failed};
 use crate::actions::Attempt;
 use crate::actions::attempt::blocking;
-use hale_host::known_good::{Revert, apt};
 use hale_model::change::PINS;
+use hale_snapshots::known_good::{Revert, apt};
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;

@@ -1,7 +1,7 @@
 //! Decides from the facts whether ordinary work explains a failure.
 
-use hale_host::facts::cause::Kind;
-use hale_host::facts::unit::Unit;
+use hale_facts::facts::cause::Kind;
+use hale_facts::facts::unit::Unit;
 use hale_model::change::{Change, Part, State};
 use hale_model::diagnosis::Explanation;
 use hale_model::{Incident, Timestamp, Urgency};

@@ -1,9 +1,9 @@
 //! The hazards that follow from a snapshot, and what the approver reads about each.
 
 use crate::guards::gate;
-use hale_host::known_good::{DataRole, Mount, Snapshot};
 use hale_host::proc::mounts;
 use hale_model::Gate;
+use hale_snapshots::known_good::{DataRole, Mount, Snapshot};
 use std::path::Path;
 
 const MOUNT_GONE: &str = "mount_gone";

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::support::assert_failed;
-use hale_host::known_good::Store;
 use hale_model::ServiceName;
+use hale_snapshots::known_good::Store;
 use serde_json::{Value, json};
 
 const RESTORE: &str =

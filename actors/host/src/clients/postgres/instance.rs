@@ -130,7 +130,7 @@ impl Instance {
     }
 
     /// Opens a connection for several statements, to the usual database or to another.
-    pub(crate) async fn session(&self, database: Option<&str>) -> Result<Client, Error> {
+    pub async fn session(&self, database: Option<&str>) -> Result<Client, Error> {
         let server = Self {
             database: database.unwrap_or(&self.database).into(),
             ..self.clone()

@@ -8,7 +8,8 @@ use crate::{Optional, ReadError};
 use std::io::{ErrorKind, Read};
 use std::path::Path;
 
-pub(in crate::work) const EDITORS: [&str; 10] = [
+/// The programs with which people edit or view files.
+pub const EDITORS: [&str; 10] = [
     "vi",
     "vim",
     "vim.basic",
@@ -50,18 +51,14 @@ pub(super) fn activity(process: &Process, paths: &UnitPaths) -> Result<Option<St
 }
 
 /// Returns the language of an interpreter: `python` for `python3.11`.
-pub(in crate::work) fn language(program: &str) -> Option<&str> {
+pub fn language(program: &str) -> Option<&str> {
     let name = program.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     INTERPRETERS.contains(&name).then_some(name)
 }
 
 /// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
 /// be its standard input.
-pub(in crate::work) fn script_text(
-    pid: i32,
-    language: &str,
-    arguments: &[&str],
-) -> Result<String, ReadError> {
+pub fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Result<String, ReadError> {
     let inline_option = if matches!(language, "perl" | "ruby") {
         'e'
     } else {

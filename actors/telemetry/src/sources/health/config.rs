@@ -3,11 +3,11 @@
 use crate::config::{Probe, Secret, TelemetryConfig};
 use crate::error::Error;
 use hale_host::credentials::Credentials;
-use hale_host::health::Server;
 use hale_host::http::{Options, Request};
 use hale_host::manager::Managed;
 use hale_model::products::Protocol;
 use hale_model::{ConfigDuration, ServiceName};
+use hale_services::health::Server;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -4,10 +4,10 @@ use crate::config::{HealthConfig, Probe};
 use crate::error::Error;
 use crate::sensors::status::Status;
 use crate::sensors::{Found, Hint, Sensor, event};
-use hale_host::health::{Attempt, Failure, FailureKind, Unfit};
 use hale_model::{
     EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceState, SourceStatus, Timestamp,
 };
+use hale_services::health::{Attempt, Failure, FailureKind, Unfit};
 use std::any::Any;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -129,7 +129,7 @@ impl Health {
                 .checks
                 .iter()
                 .any(|c| c.service == *service && c.failures > 0);
-            hale_host::served::set_down(service.as_str(), is_down);
+            hale_services::served::set_down(service.as_str(), is_down);
         }
         found.is_unconfirmed = self.checks.iter().any(Check::is_unconfirmed);
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
@@ -199,7 +199,7 @@ impl Check {
     ) {
         let series = |name: &str| SeriesKey::new(name).with("check", self.label.as_str());
         if let Probe::Passive(server) = &self.probe
-            && let Some(new) = hale_host::health::take_move(server.address)
+            && let Some(new) = hale_services::health::take_move(server.address)
         {
             let (service, old) = (&self.service, server.address);
             let message = format!("{service} has moved from {old} to {new}, where it has clients");

@@ -1,7 +1,7 @@
 //! Keeps what the watches have learned across restarts, because many outages begin with a reboot.
 
-use hale_host::served::{Learned, Watch};
 use hale_model::ServiceName;
+use hale_services::served::{Learned, Watch};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

@@ -93,7 +93,7 @@ impl Sink {
         let mut conforms = None;
         let has_envelope = file.unwrapper.unwrap(line, |line| {
             if let Some(service) = container {
-                hale_host::served::take_output(service.as_str(), line);
+                hale_services::served::take_output(service.as_str(), line);
             }
             let parsed = log_line::parse_with(line, options);
             conforms = (!parsed.continues).then_some(parsed.conforms);

@@ -1,0 +1,230 @@
+//! `facts.stack`: the services of this host that a service needs, and which of them may be restarted.
+
+use super::snapshots::{self, service_of};
+use super::{Facts, Read, log, store};
+use hale_host::container::Member;
+use hale_host::{ReadError, boot, time};
+use hale_model::ServiceName;
+use hale_model::change::{Part, State};
+use hale_model::products::roles;
+use hale_services::health::FailureKind;
+use hale_services::served;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+/// A `services` step takes these and the service itself.
+const MAX_NEEDS: usize = 15;
+/// A dependency that started this long before an incident opened may still have caused it.
+const DETECTION_DELAY: Duration = Duration::from_secs(90);
+
+/// What each service of the host needs.
+type Graph = BTreeMap<ServiceName, BTreeSet<ServiceName>>;
+
+/// The services of this host that the service needs, directly or not, according to the [map](map.md)
+/// and to Compose. Each list has the deepest first. Absent unless the target is one of the node's services.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Stack {
+    /// All of them, up to 15.
+    pub needs: Vec<String>,
+    /// Those that are missing since a reboot.
+    pub missing: Vec<String>,
+    /// Those that lose nothing by a restart, and that no working service or client uses.
+    pub restartable: Vec<String>,
+    /// Whether all of them run and pass their checks.
+    pub all_work: bool,
+    /// Whether the service has gone on failing since a dependency, also on another host, returned.
+    pub has_not_reconnected: bool,
+    /// Whether the service itself runs, has worked, holds no data and has no untried change.
+    pub loses_nothing: bool,
+    /// Whether all of its clients fail, and not with a refusal or a redirect that someone may have set.
+    pub fails_all_clients: bool,
+}
+
+pub(super) async fn read(facts: &Facts) -> Read<Stack> {
+    let graph = Box::pin(graph(facts)).await;
+    let Some(own) = service_of(facts).filter(|name| graph.contains_key(name)) else {
+        return Ok(None);
+    };
+    let needs = deepest_first(&graph, &own);
+    let age = facts.service().await?.and_then(|service| service.age);
+    let opened_at = log::opened_at(facts.target());
+    let lasted = opened_at.map(|at| time::timestamp(SystemTime::now()).since(at));
+    let mut has_returned = facts.cause().await?.is_some_and(|cause| cause.has_given_up);
+    let mut stack = Stack {
+        all_work: true,
+        loses_nothing: Box::pin(loses_nothing(facts)).await?,
+        fails_all_clients: fails_all_clients(facts).await?,
+        ..Stack::default()
+    };
+
+    // What a working service needs is in use, and so is everything below it.
+    let mut in_use = BTreeSet::new();
+    for name in graph
+        .keys()
+        .filter(|name| **name != own && !needs.contains(name))
+    {
+        let used = deepest_first(&graph, name);
+        let is_failing = served::is_down(name.as_str()) || served::failure(name.as_str()).is_some();
+        let is_only_through_own =
+            graph[name].iter().all(|one| !needs.contains(one)) && used.contains(&own);
+        if !is_failing && !is_only_through_own {
+            in_use.extend(used);
+        }
+    }
+
+    for (name, other) in needs
+        .iter()
+        .filter_map(|name| Some((name, facts.of_service(name)?)))
+    {
+        let service = other.service().await?.cloned().unwrap_or_default();
+        stack.needs.push(name.to_string());
+        if boot::absence(other.target()).is_some() && !service.is_running {
+            stack.missing.push(name.to_string());
+        }
+        stack.all_work &=
+            service.is_running && other.health().await?.is_none_or(|health| health.is_up);
+        has_returned |= service.age < age
+            && service
+                .age
+                .is_some_and(|age| age < lasted.unwrap_or_default() + DETECTION_DELAY);
+
+        let serves = served::recent(name.as_str()).is_some_and(|percent| percent > 0);
+        let is_free = !serves && !in_use.contains(name) && !roles::is_system_unit(name.as_str());
+        if is_free && Box::pin(loses_nothing(&other)).await? {
+            stack.restartable.push(name.to_string());
+        }
+    }
+
+    let failure = facts.health().await?.and_then(|health| health.failure);
+    stack.has_not_reconnected =
+        has_returned && (stack.fails_all_clients || failure == Some(FailureKind::SomeRequestsFail));
+    Ok(Some(stack))
+}
+
+async fn graph(facts: &Facts) -> Graph {
+    let mut graph = Graph::new();
+    let mut members: Vec<(&ServiceName, Member)> = vec![];
+    for name in facts.resources.clients.settings.services.keys() {
+        let needs = graph.entry(name.clone()).or_default();
+        if let Some(servers) = facts.resources.known_good.servers() {
+            needs.extend((servers.local)(name.clone()).await);
+        }
+        if let Some(other) = facts.of_service(name)
+            && let Ok(Some(container)) = other.container().await
+        {
+            members.extend(container.compose.clone().map(|member| (name, member)));
+        }
+    }
+
+    for (name, member) in &members {
+        let declared = members.iter().filter(|(_, other)| member.needs(other));
+        let needs = graph.entry((*name).clone()).or_default();
+        needs.extend(declared.map(|(other, _)| (*other).clone()));
+    }
+    graph
+}
+
+/// Returns the services of this host that neither need the target nor are needed by it.
+pub async fn independent(facts: &Facts) -> BTreeSet<ServiceName> {
+    let graph = Box::pin(graph(facts)).await;
+    let Some(own) = service_of(facts).filter(|name| graph.contains_key(name)) else {
+        return BTreeSet::new();
+    };
+
+    // The map does not show who needs the system's own services, such as a container engine.
+    let may_need = |user: &ServiceName, other: &ServiceName| {
+        let needs = deepest_first(&graph, user);
+        roles::is_system_unit(other.as_str()) || needs.contains(other) || needs.len() >= MAX_NEEDS
+    };
+    let is_independent =
+        |other: &&ServiceName| **other != own && !may_need(&own, other) && !may_need(other, &own);
+    graph.keys().filter(is_independent).cloned().collect()
+}
+
+/// Returns what a service needs, each after its own needs.
+fn deepest_first(graph: &Graph, top: &ServiceName) -> Vec<ServiceName> {
+    fn visit<'a>(
+        graph: &'a Graph,
+        name: &'a ServiceName,
+        seen: &mut BTreeSet<&'a ServiceName>,
+        order: &mut Vec<ServiceName>,
+    ) {
+        for need in graph.get(name).into_iter().flatten() {
+            if seen.len() <= MAX_NEEDS && seen.insert(need) {
+                visit(graph, need, seen, order);
+                order.push(need.clone());
+            }
+        }
+    }
+
+    let mut order = vec![];
+    visit(graph, top, &mut [top].into(), &mut order);
+    order
+}
+
+async fn loses_nothing(facts: &Facts) -> Result<bool, ReadError> {
+    let Some(service) = facts
+        .service()
+        .await?
+        .filter(|own| own.is_running && !own.is_suspended)
+    else {
+        return Ok(false);
+    };
+    let can_restart = match (facts.unit().await?, facts.container().await?) {
+        (Some(unit), _) => {
+            unit.is_active && !unit.is_job && !unit.is_transient && !unit.is_crash_looping
+        }
+        (None, Some(own)) => own.owner.is_none() && !own.is_job && !own.is_crash_looping,
+        (None, None) => service.can_restart,
+    };
+    if !can_restart || store::product(facts)?.is_some() || facts.known_good()?.is_none() {
+        return Ok(false);
+    }
+
+    // A restart would put an unfinished edit in force, and does not undo one that has failed.
+    let changes = Box::pin(snapshots::differences(facts)).await?;
+    let mut untried = changes.iter().filter(|change| change.state != State::Good);
+    Ok(untried.all(|change| change.part == Part::Network))
+}
+
+async fn fails_all_clients(facts: &Facts) -> Result<bool, ReadError> {
+    use FailureKind::{CertificateExpired, NewErrors, RequestsSlow, SomeRequestsFail, Stalled};
+    let Some(health) = facts.health().await?.filter(|health| !health.is_up) else {
+        return Ok(false);
+    };
+    let name = facts.target().text("name").unwrap_or_default();
+
+    let is_partial = match health.failure {
+        Some(SomeRequestsFail) => !served::has_ceased(name),
+        // Only one port may fail. Its clients must have been served before, and none lately.
+        Some(FailureKind::WrongAnswer) if health.status.is_none() => {
+            !served::has_clients(name)
+                || served::has_served_within(name, served::CEASE_PERIOD) != Some(false)
+        }
+        failure => matches!(
+            failure,
+            Some(CertificateExpired | NewErrors | RequestsSlow | Stalled)
+        ),
+    };
+    let serves = served::recent(name).is_some_and(|percent| percent > 0);
+    Ok(!is_partial && !serves && health.status.is_none_or(|status| status >= 500))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_need_follows_its_own_and_a_cycle_ends() {
+        let name = |text: &str| text.parse::<ServiceName>().unwrap();
+        let edges = [("web", "api auth"), ("api", "auth web"), ("auth", "keys")];
+        let graph =
+            Graph::from(edges.map(|(from, to)| (name(from), to.split(' ').map(name).collect())));
+        assert_eq!(
+            deepest_first(&graph, &name("web")),
+            ["keys", "auth", "api"].map(name)
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! How long a service may start without any sign of progress. It may be waiting for a remote system,
+//! which looks exactly like a hang, so only time distinguishes the two.
+
+use super::MAX_STARTUP_AGE;
+use hale_host::Properties;
+use hale_host::time::seconds_in;
+use hale_model::Timestamp;
+use hale_model::sync::lock;
+use hale_snapshots::known_good::{Habits, Snapshot};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// systemd's default, which also applies to a service without a unit.
+const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(90);
+/// A start may take this many times as long as the longest known one.
+const START_FACTOR: u32 = 3;
+/// A check that began this soon after a start may have reached the previous process.
+const CHECK_MARGIN: Duration = Duration::from_secs(1);
+
+/// When the checks of each service last passed.
+static PASSES: Mutex<BTreeMap<String, Timestamp>> = Mutex::new(BTreeMap::new());
+
+/// Records when a service's checks last passed. `None` means that they have not since the node started.
+pub fn record_pass(service: &str, at: Option<Timestamp>) {
+    match at {
+        Some(at) => lock(&PASSES).insert(service.to_owned(), at),
+        None => lock(&PASSES).remove(service),
+    };
+}
+
+/// Returns the time that a start may take. `unit` is empty if the service has none.
+pub fn allowance(unit: &Properties, habits: Habits) -> Duration {
+    let timeout = match unit.get("TimeoutStartUSec") {
+        "" => DEFAULT_START_TIMEOUT,
+        // No limit says nothing about the time after systemd has seen the start end.
+        "infinity" if !unit.is_in_transition() => DEFAULT_START_TIMEOUT,
+        "infinity" => MAX_STARTUP_AGE,
+        span => Duration::try_from_secs_f64(seconds_in(span)).unwrap_or(MAX_STARTUP_AGE),
+    };
+    let longest = Duration::from_millis(habits.longest_start_ms.unwrap_or(0));
+    timeout
+        .max(longest.saturating_mul(START_FACTOR))
+        .min(MAX_STARTUP_AGE)
+}
+
+/// Returns whether a service has worked before, but not since its processes started.
+pub(crate) fn awaits_first_pass(
+    service: &str,
+    snapshot: Option<&Snapshot>,
+    started_at: Timestamp,
+) -> bool {
+    // The snapshot outlives a restart of the node.
+    let is_recorded = snapshot.is_some_and(|s| s.started_at.plus(CHECK_MARGIN) > started_at);
+    let passed_at = lock(&PASSES).get(service).copied();
+    let worked_at = passed_at.max(snapshot.map(|known| known.taken_at));
+    !is_recorded && worked_at.is_some_and(|at| at < started_at.plus(CHECK_MARGIN))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_gets_its_timeout_or_3_times_the_longest_known_start() {
+        for (shown, longest_start_ms, seconds) in [
+            ("", None, 90),
+            ("", Some(50_000), 150),
+            ("TimeoutStartUSec=4min 10s", Some(50_000), 250),
+            ("TimeoutStartUSec=15s", Some(2_000), 15),
+            ("TimeoutStartUSec=infinity\nActiveState=active", None, 90),
+            (
+                "TimeoutStartUSec=infinity\nActiveState=activating",
+                None,
+                3600,
+            ),
+            ("TimeoutStartUSec=2d", Some(u64::MAX), 3600),
+        ] {
+            let habits = Habits {
+                longest_start_ms,
+                ..Habits::default()
+            };
+            let found = allowance(&Properties::parse(shown), habits);
+            assert_eq!(found.as_secs(), seconds, "{shown}");
+        }
+    }
+
+    #[test]
+    fn a_process_that_has_worked_is_no_longer_starting() {
+        let at = Timestamp::from_secs;
+        let snapshot = Snapshot {
+            started_at: at(40),
+            taken_at: at(50),
+            ..Snapshot::default()
+        };
+        let awaits = |passed: Option<i64>, snapshot, start| {
+            record_pass("quiet-start", passed.map(at));
+            awaits_first_pass("quiet-start", snapshot, at(start))
+        };
+        assert!(awaits(Some(99), None, 100));
+        assert!(!awaits(Some(103), Some(&snapshot), 100));
+        assert!(awaits(None, Some(&snapshot), 100));
+        assert!(!awaits(None, Some(&snapshot), 40));
+        assert!(!awaits(None, None, 100), "its check may be wrong");
+    }
+}

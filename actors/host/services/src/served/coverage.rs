@@ -1,0 +1,193 @@
+//! Says what Hale sees of a service, what it would miss, and which setting closes that gap.
+
+use super::Watch;
+use super::logs::{self, Tail};
+use crate::health::{Probe, answers, configured};
+use hale_host::manager::Managed;
+use hale_model::sync::lock;
+use std::path::PathBuf;
+
+/// The evidence about a service.
+#[derive(Debug, Clone, Default)]
+pub struct Coverage {
+    /// What Hale reads, each as the object of "sees".
+    pub seen: Vec<String>,
+    /// What it lacks, each as a predicate of "Hale".
+    pub gaps: Vec<String>,
+}
+
+impl Coverage {
+    /// Returns what the sensor has last published for a service.
+    pub fn of(service: &str) -> Option<Self> {
+        lock(&super::SERVICES).get(service)?.coverage.clone()
+    }
+
+    /// Makes this the result of [`Self::of`].
+    pub fn publish(self, service: &str) {
+        lock(&super::SERVICES)
+            .entry(service.into())
+            .or_default()
+            .coverage = Some(self);
+    }
+}
+
+impl std::fmt::Display for Coverage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "sees {}", self.seen.join(", "))?;
+        self.gaps.iter().try_for_each(|gap| write!(f, "; {gap}"))
+    }
+}
+
+impl Watch {
+    /// Returns whether Hale has read requests from a log that it still understands.
+    pub fn has_access_log(&self) -> bool {
+        let mut files = self.logs.values().filter(|tail| tail.has_requests);
+        let is_in_journal = self.rates().is_some() && files.clone().next().is_none();
+        is_in_journal || files.any(|tail| !tail.has_unknown_format())
+    }
+
+    /// Returns the files in its setting `access_log`.
+    pub fn configured_logs(&self) -> Vec<PathBuf> {
+        logs::configured(&self.target)
+    }
+
+    /// Returns the files that are meant to be its access logs, whatever they hold.
+    fn access_logs(&self) -> impl Iterator<Item = (&PathBuf, &Tail)> {
+        let configured = self.configured_logs();
+        self.logs.iter().filter(move |(path, tail)| {
+            tail.has_requests || logs::is_named(path) || configured.contains(*path)
+        })
+    }
+
+    /// Describes an access log that yields no requests, if that leaves a gap.
+    fn unread_log(&self) -> Option<String> {
+        let mut logs = self.access_logs();
+        if let Some((path, _)) = logs.find(|(_, tail)| tail.has_unknown_format()) {
+            return Some(format!(
+                "finds no request in the lines of {}; use the combined format or JSON there",
+                path.display()
+            ));
+        }
+
+        let (path, _) = self.access_logs().find(|_| !self.has_access_log())?;
+        Some(format!("has read no request in {} yet", path.display()))
+    }
+
+    /// Describes the evidence and its gap. `others` names the evidence from sensors, and `is_proxied`
+    /// is true if a proxy logs its requests.
+    pub fn coverage(&self, others: &[&str], is_proxied: bool) -> Coverage {
+        let probes = configured::probes(&self.target);
+        let proven = answers::proven(self.name());
+        let mut seen =
+            Vec::from_iter(
+                Managed::with_manager(&self.target).map(|managed| match managed {
+                    Managed::Unit(_) => "its unit".to_owned(),
+                    Managed::Container(_) => "its container".to_owned(),
+                    _ => "its manager".to_owned(),
+                }),
+            );
+        let is_listed = |probe: &&Probe| {
+            let port = probe.endpoint().map(|(_, port)| port);
+            let is_proven = port.is_some() && proven.iter().any(|(own, _)| *own == port);
+            !is_proven && !matches!(probe, Probe::Program(_))
+        };
+        seen.extend(probes.iter().filter(is_listed).map(Probe::target));
+        seen.extend(proven.iter().map(|(_, probe)| probe.clone()));
+        seen.extend(others.iter().map(ToString::to_string));
+
+        let has_log = self.has_access_log();
+        let further = [
+            (has_log, "its access log"),
+            (is_proxied, "its proxy's access log"),
+            (self.is_worker, "deadlocks and errors after a start"),
+        ];
+        seen.extend(
+            further
+                .into_iter()
+                .filter(|(applies, _)| *applies)
+                .map(|(_, text)| text.to_owned()),
+        );
+        seen.extend(self.flow.evidence());
+
+        let is_web =
+            |(_, probe): &(_, String)| probe.starts_with("HTTP") && !probe.ends_with("doubt");
+        let has_request =
+            probes.iter().any(|probe| matches!(probe, Probe::Http(_))) || proven.iter().any(is_web);
+        let name = self.name();
+        let unread = self.unread_log();
+
+        let gap = match (has_request, has_log || is_proxied) {
+            (true, true) => None,
+            _ if !others.is_empty() || self.flow.has_queue() => None,
+            // The gap is that log, and no setting closes it.
+            (_, false) if unread.is_some() => None,
+            (true, false) => Some((
+                "failures on other paths",
+                format!("`access_log = \"FILE\"` in `[services.{name}]`"),
+            )),
+            (false, true) => Some((
+                "errors while it has few clients",
+                format!("`health_url = \"URL\"` in `[services.{name}]`"),
+            )),
+            (false, false) => {
+                let missed = if self.is_worker {
+                    "work that stalls or fails silently"
+                } else if !proven.is_empty() {
+                    "errors that only a client's work shows"
+                } else {
+                    "errors behind an open port"
+                };
+                Some((
+                    missed,
+                    format!(
+                        "`[[telemetry.checks]]` with `service = \"{name}\"` and a client's command as `argv`"
+                    ),
+                ))
+            }
+        };
+
+        if seen.is_empty() {
+            seen.push("only its log and processes".into());
+        }
+        let gap = gap.map(|(missed, setting)| format!("would miss {missed}; add {setting}"));
+        let gaps = [unread, self.flow.gap(), gap]
+            .into_iter()
+            .flatten()
+            .collect();
+        Coverage { seen, gaps }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_is_seen_only_while_its_lines_yield_requests() {
+        let path = PathBuf::from("/var/log/shop/access.log");
+        let mut watch = Watch::default();
+        let mut after = |text: &str, has_requests| {
+            let tail = watch.logs.entry(path.clone()).or_default();
+            tail.note(text, has_requests);
+            watch.coverage(&[], false).to_string()
+        };
+        let seen = "its access log";
+        let unknown = "finds no request in the lines of /var/log/shop/access.log";
+
+        let own = r#"::1 - - [t] "GET / HTTP/1.1" 200 5 "-" "hale""#;
+        for text in [String::new(), format!("{own}\n").repeat(50)] {
+            let said = after(&text, false);
+            assert!(said.ends_with("access.log yet") && !said.contains(seen));
+        }
+
+        let said = after(&"a visit\n".repeat(9), false);
+        assert!(said.contains(unknown) && !said.contains(seen), "{said}");
+
+        after("", true);
+        let said = after(&"  at a stack frame\n".repeat(30), false);
+        assert!(said.contains(seen) && !said.contains(unknown), "{said}");
+
+        let said = after(&"a visit\n".repeat(300), false);
+        assert!(said.contains(unknown) && !said.contains(seen), "{said}");
+    }
+}
