@@ -2,10 +2,18 @@
 
 use crate::sources::{read, report, root, shipped, shipped_sources, sources};
 use regex::Regex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The crates whose `lib.rs` has a table of their modules, from the top layer down.
-const LAYERED: &[&str] = &["node/cli/src/", "node/daemon/src/", "actors/decision/src/"];
+const LAYERED: &[&str] = &[
+    "node/cli/src/",
+    "node/daemon/src/",
+    "actors/decision/src/",
+    "actors/host/src/",
+    "actors/host/services/src/",
+    "actors/host/snapshots/src/",
+    "actors/host/facts/src/",
+];
 
 /// Returns the top-level modules that a file imports, by `crate::` or by enough
 /// `super::` to reach the crate's root.
@@ -36,6 +44,16 @@ fn imported_modules(path: &str, text: &str) -> BTreeSet<String> {
     found
 }
 
+/// Returns the module of each item that a crate's root exports.
+fn exported_items(lib: &str) -> BTreeMap<&str, &str> {
+    let export = Regex::new(r"(?m)^pub\S* use (\w+)::\{?([\w\s,]+)\}?;").unwrap();
+    let mut found = BTreeMap::new();
+    for (_, [module, items]) in export.captures_iter(lib).map(|c| c.extract()) {
+        found.extend(items.split(',').map(|item| (item.trim(), module)));
+    }
+    found
+}
+
 #[test]
 fn imports_are_found_in_every_spelling() {
     let check = |path, text, expected: &[&str]| {
@@ -61,6 +79,7 @@ fn modules_import_only_the_layers_below_them() {
         let layers = names(r"(?m)^//! \| `(\w+)` \|");
         let declared = BTreeSet::from_iter(names(r"(?m)^(?:pub\S* )?mod (\w+)"));
         assert_eq!(BTreeSet::from_iter(layers.clone()), declared, "{dir}");
+        let exported = exported_items(&lib);
         for (path, text) in &sources {
             let Some(inner) = path.strip_prefix(dir) else {
                 continue;
@@ -70,7 +89,8 @@ fn modules_import_only_the_layers_below_them() {
                 continue;
             };
             for imported in imported_modules(inner, text) {
-                if !layers[layer..].contains(&imported) {
+                let module = exported.get(&*imported).copied().unwrap_or(&imported);
+                if !layers[layer..].iter().any(|lower| lower == module) {
                     wrong.push(format!("{path} imports crate::{imported}"));
                 }
             }

@@ -7,21 +7,37 @@ use std::fs;
 
 /// The workspace crates that each crate may import. Dependencies only point down:
 /// node → {transport, membership, consensus, api, gateway} → actors → {playbooks, host, aws} →
-/// model.
+/// model. Within `actors/host`: facts → snapshots → services → host.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("actors/model", &[]),
     ("actors/host", &["model", "http"]),
+    ("actors/host/services", &["model", "host"]),
+    ("actors/host/snapshots", &["model", "host", "services"]),
+    (
+        "actors/host/facts",
+        &["model", "host", "services", "snapshots"],
+    ),
     ("actors/aws", &[]),
     ("actors/http", &[]),
     ("playbooks", &["model"]),
     (
         "actors/telemetry",
-        &["model", "http", "host", "aws", "playbooks"],
+        &["model", "http", "host", "services", "aws", "playbooks"],
     ),
     ("actors/baseline", &["model", "playbooks"]),
     ("actors/decision", &["model", "playbooks", "arithmetic"]),
     ("actors/decision/arithmetic", &[]),
-    ("actors/executor", &["model", "host", "playbooks"]),
+    (
+        "actors/executor",
+        &[
+            "model",
+            "host",
+            "services",
+            "snapshots",
+            "facts",
+            "playbooks",
+        ],
+    ),
     ("actors/audit", &["model", "http", "aws", "playbooks"]),
     ("node/transport", &["model"]),
     ("node/membership", &["model"]),
@@ -62,12 +78,15 @@ const HOMES: &[(&str, &[&str])] = &[
         &["actors/model/src/crypto.rs", "actors/model/src/crypto/"],
     ),
     ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
-    ("similar", &["actors/host/src/known_good/diff/rows.rs"]),
+    (
+        "similar",
+        &["actors/host/snapshots/src/known_good/diff/rows.rs"],
+    ),
     ("strsim", &["playbooks/src/finding.rs"]),
     ("serde_saphyr", &["playbooks/src/"]),
-    ("hickory_proto", &["actors/host/src/facts/dns/query.rs"]),
+    ("hickory_proto", &["actors/host/src/dns.rs"]),
     ("x509_cert", &["actors/host/src/tls/x509.rs"]),
-    ("procfs", &["actors/host/"]),
+    ("procfs", &["actors/host/src/"]),
     ("tonic", &["actors/telemetry/src/receivers/http/"]),
     (
         "instant_distance",
@@ -215,6 +234,15 @@ fn only_the_host_crate_starts_processes() {
     report("use the runner and the clients of hale-host:", &wrong);
 }
 
+/// The prefixes of facts, and of the readers that they call without a runner of their own.
+const ONLY_READS: &[&str] = &[
+    "actors/host/facts/src/facts",
+    "actors/host/src/dns.rs",
+    "actors/host/src/log_lines.rs",
+    "actors/host/src/proc",
+    "actors/host/src/sockets",
+];
+
 #[test]
 fn facts_only_read() {
     let writes = Regex::new(
@@ -223,8 +251,7 @@ fn facts_only_read() {
     .unwrap();
     let mut wrong = vec![];
     for (path, text) in shipped_sources() {
-        let is_fact = ["facts", "proc"].map(|dir| format!("actors/host/src/{dir}"));
-        if !is_fact.iter().any(|dir| path.starts_with(dir)) || path.ends_with("facts/tool.rs") {
+        if !ONLY_READS.iter().any(|own| path.starts_with(own)) {
             continue;
         }
         for (n, line) in shipped(&text) {
@@ -241,19 +268,19 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     // The kernel's files.
     "host/src/proc/",
     "host/src/files/open.rs",
-    "host/src/facts/postgres/host.rs",
+    "host/facts/src/facts/postgres/host.rs",
     "executor/src/actions/file/listed.rs",
     "executor/src/actions/sysctl.rs",
     // The system's files.
     "host/src/account.rs",
-    "host/src/programs.rs",
+    "host/src/command/search.rs",
     "executor/src/actions/restore/packages.rs",
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
-    "host/src/health/answers/store.rs",
-    "host/src/known_good/store/archives.rs",
-    "host/src/known_good/store/disk.rs",
-    "host/src/known_good/store/objects.rs",
+    "host/services/src/health/answers/store.rs",
+    "host/snapshots/src/known_good/store/archives.rs",
+    "host/snapshots/src/known_good/store/disk.rs",
+    "host/snapshots/src/known_good/store/objects.rs",
     "executor/src/actions/kept.rs",
     "executor/src/actions/command/transient/channel.rs",
     "telemetry/src/receivers/access.rs",

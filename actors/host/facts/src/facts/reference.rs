@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 /// The generated part of the manual page follows this line.
-const MARKER: &str = "<!-- Generated from actors/host/src/facts/. -->\n";
+const MARKER: &str = "<!-- Generated from actors/host/facts/src/facts/. -->\n";
 
 pub(super) fn schema<T: JsonSchema>() -> Value {
     let settings = SchemaSettings::default().for_serialize();
