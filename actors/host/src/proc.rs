@@ -5,7 +5,7 @@
 //! | one process | [`of`] or [`own`], as in `proc::of(pid).stat().optional()?` |
 //! | many processes | [`list`], [`processes`], [`select`], [`in_unit`] |
 //! | listening sockets, addresses | [`net`] |
-//! | connections with their peers and traffic | [`sockets`] |
+//! | connections with their peers and traffic | [`crate::sockets`] |
 //! | mounts, kernel parameters, control groups | [`mounts`], [`sysctl`], [`cgroup`], [`capacity`] |
 //! | host-wide counters, interfaces and routes, kernel messages | [`system`], [`links`], [`kernel_log`] |
 

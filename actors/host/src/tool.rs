@@ -1,4 +1,4 @@
-//! The programs that read the host. Facts run no others. Each has a fixed subcommand that changes nothing.
+//! The read-only commands of facts and readers. Each has a fixed subcommand that changes nothing.
 
 use crate::proc::system::stretched;
 use crate::reading::TIMEOUT;

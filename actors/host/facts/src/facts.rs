@@ -4,8 +4,9 @@
 //! the fact does not apply, such as `unit` for a service without one, and an error if the answer
 //! is unknown. A [`Facts`] value reads each fact at most once, on first use.
 //!
-//! Facts start programs only through [`Tool`], and `tests/repo/tidy.rs` rejects calls that write. The
-//! doc comments of the fields are published in `docs/facts.md`.
+//! Facts start programs only through `hale_host::tool` and `hale_host::config_test`, and
+//! `tests/repo/tidy.rs` rejects calls that write. The doc comments of the fields are published in
+//! `docs/facts.md`.
 
 #[cfg(test)]
 mod reference;
