@@ -200,8 +200,6 @@ impl Scanner {
 fn merge(known: &mut Vec<Known>, seen: Known) {
     let has_room = known.len() < MAX_SERVERS;
     match known.iter_mut().find(|k| k.has_port(seen.address.port())) {
-        // Another program that has taken the port is not this server.
-        Some(server) if server.process != seen.process => {}
         Some(server) => {
             server.ports = seen.ports;
             server.logs = seen.logs;
