@@ -10,6 +10,7 @@ const LAYERED: &[&str] = &[
     "node/daemon/src/",
     "actors/decision/src/",
     "actors/host/src/",
+    "actors/host/monitor/src/",
     "actors/host/services/src/",
     "actors/host/snapshots/src/",
     "actors/host/facts/src/",

@@ -7,22 +7,31 @@ use std::fs;
 
 /// The workspace crates that each crate may import. Dependencies only point down:
 /// node → {transport, membership, consensus, api, gateway} → actors → {playbooks, host, aws} →
-/// model. Within `actors/host`: facts → snapshots → services → host.
+/// model. Within `actors/host`: facts → {snapshots, services} → {host, monitor}.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("actors/model", &[]),
     ("actors/host", &["model", "http"]),
-    ("actors/host/services", &["model", "host"]),
-    ("actors/host/snapshots", &["model", "host", "services"]),
+    ("actors/host/monitor", &["model"]),
+    ("actors/host/services", &["model", "host", "monitor"]),
+    ("actors/host/snapshots", &["model", "host"]),
     (
         "actors/host/facts",
-        &["model", "host", "services", "snapshots"],
+        &["model", "host", "monitor", "services", "snapshots"],
     ),
     ("actors/aws", &[]),
     ("actors/http", &[]),
     ("playbooks", &["model"]),
     (
         "actors/telemetry",
-        &["model", "http", "host", "services", "aws", "playbooks"],
+        &[
+            "model",
+            "http",
+            "host",
+            "monitor",
+            "services",
+            "aws",
+            "playbooks",
+        ],
     ),
     ("actors/baseline", &["model", "playbooks"]),
     ("actors/decision", &["model", "playbooks", "arithmetic"]),
@@ -32,6 +41,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         &[
             "model",
             "host",
+            "monitor",
             "services",
             "snapshots",
             "facts",

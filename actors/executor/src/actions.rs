@@ -195,6 +195,7 @@ impl Tools {
             resources: Arc::new(Resources {
                 clients: Clients::new(config.clients(), lookups.client_secrets()),
                 known_good: config.known_good.clone(),
+                monitoring: config.monitoring.clone(),
             }),
             stalled: Arc::default(),
             commands: transient::Runner::new(config.step_helper.clone()),

@@ -65,6 +65,9 @@ pub struct ExecutorConfig {
     /// The snapshots of the services. The node sets it.
     #[serde(skip)]
     pub known_good: hale_snapshots::known_good::Store,
+    /// The monitors of the services.
+    #[serde(skip)]
+    pub monitoring: hale_services::Monitoring,
     /// Whether the host's terminals belong to this node. The node sets it.
     #[serde(skip)]
     pub has_terminals: bool,
@@ -104,6 +107,7 @@ impl Default for ExecutorConfig {
             kubectl_options: None,
             data_dir: None,
             known_good: Default::default(),
+            monitoring: Default::default(),
             has_terminals: false,
         }
     }

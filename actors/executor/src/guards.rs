@@ -29,6 +29,8 @@ pub(crate) use round::{Purpose, Round};
 pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;
 
+pub use hale_monitor::Checks;
+
 use crate::actions::{Stop, Tools, command};
 use crate::consent::{Restart, Terms};
 use crate::journal::{Intent, Phase};
@@ -39,9 +41,7 @@ use hale_model::decision::{DOWNSTREAM_GATE, Limit};
 use hale_model::execution::Mode;
 use hale_model::ledger::Window;
 use hale_model::port::{Port, port};
-use hale_model::{
-    ExecutionId, Gate, NodeMode, PlaybookName, Route, ServiceName, Timestamp, TraceEvidence,
-};
+use hale_model::{ExecutionId, Gate, NodeMode, PlaybookName, Route, ServiceName, TraceEvidence};
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::language::Step;
 use hale_playbooks::steps::Subject as StepSubject;
@@ -85,16 +85,6 @@ pub struct Permit {
     pub may_restart: bool,
 }
 
-/// The state of a service's health checks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Checks {
-    /// When one failed, if its latest result is a failure.
-    pub failing_at: Option<Timestamp>,
-    /// When they last passed, if they did since the node started. A later time counts if each of
-    /// the failing checks has passed since then.
-    pub passed_at: Option<Timestamp>,
-}
-
 /// The queries that the guards send to the node.
 #[derive(Clone)]
 pub struct Ports {
@@ -102,8 +92,6 @@ pub struct Ports {
     pub permit: Port<(PlaybookName, Option<ServiceName>), Permit>,
     /// What the team has said about restarts of a service, and about a playbook on it.
     pub terms: Port<(PlaybookName, Option<ServiceName>), Terms>,
-    /// A service's check program or database sensor that fails, and when its latest run began.
-    pub failing_sensor: Port<ServiceName, Option<(String, Timestamp)>>,
     /// The maintenance windows that are in effect.
     pub windows: Port<(), Vec<Window>>,
     /// A service's health checks; none if it has no checks.
@@ -141,7 +129,6 @@ impl Ports {
                     ..Terms::default()
                 }
             }),
-            failing_sensor: port(|_| async { None }),
             windows: port(|()| async { vec![] }),
             checks: port(|_| async { None }),
             traces: port(|_| async { None }),

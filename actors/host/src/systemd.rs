@@ -28,21 +28,6 @@ pub fn invocation(unit: &str) -> Option<String> {
     Some(id.to_string_lossy().into_owned())
 }
 
-/// Returns whether a service is known not to run. This starts no program.
-pub fn is_idle(unit: &str) -> bool {
-    // An alias has no invocation of its own.
-    let is_alias = ["/etc/systemd/system", "/usr/lib/systemd/system"]
-        .iter()
-        .any(|directory| {
-            let target = Path::new(directory).join(unit).read_link();
-            target.is_ok_and(|target| !target.ends_with(unit) && target != Path::new("/dev/null"))
-        });
-    unit.ends_with(".service")
-        && !is_alias
-        && last_start_or_end().is_some()
-        && invocation(unit).is_none()
-}
-
 /// Returns the time since a running unit's invocation began. This starts no program.
 pub fn invocation_age(unit: &str) -> Option<Duration> {
     let link = invocation_link(unit).symlink_metadata().ok()?;

@@ -13,8 +13,7 @@ use collector::Collector;
 use hale_model::port::Port;
 use hale_model::series::MAX_LABEL_BYTES;
 use hale_model::{
-    Batch, Consumer, HostName, IncidentId, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp,
-    TraceEvidence,
+    Batch, Consumer, HostName, IncidentId, SeriesKey, ServiceName, SourceStatus, TraceEvidence,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use serde_json::Value;
@@ -44,8 +43,8 @@ pub struct Arguments {
     pub config: TelemetryConfig,
     /// Receives each batch. While it is busy, cycles are skipped and counted.
     pub hand_on: Port<Batch, ()>,
-    /// Receives the start and the samples of an extra cycle that has no events, and so no batch.
-    pub quiet_cycle: Port<(Timestamp, Vec<Sample>), ()>,
+    /// The monitors that receive what the sensors see of services.
+    pub monitoring: hale_services::Monitoring,
     /// The file that stores the positions in followed logs. Its directory must exist.
     pub log_positions: Option<PathBuf>,
 }

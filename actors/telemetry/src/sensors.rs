@@ -20,7 +20,9 @@ pub use waker::Waker;
 
 use crate::limits::Drops;
 use crate::sources::syslog::Router;
-use hale_model::{Event, Sample, SourceStatus, Timestamp};
+use hale_model::{Event, Sample, ServiceName, SourceStatus, Timestamp};
+use hale_monitor::{Failure, FailureKind, Observation, Source};
+use hale_services::Lines;
 use serde_json::Value;
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -38,6 +40,10 @@ pub struct Found {
     pub external: Vec<Sample>,
     /// The events since the last read.
     pub events: Vec<Event>,
+    /// What it has seen of services, for their monitors.
+    pub observations: Vec<(ServiceName, Observation)>,
+    /// The lines of services in logs that their watches cannot read.
+    pub lines: Lines,
     /// The names of the jobs that have started since the last read.
     pub jobs: BTreeSet<String>,
     /// Snapshot values that are not series, by path.
@@ -48,6 +54,33 @@ pub struct Found {
     pub status: Vec<SourceStatus>,
     /// The source saw a failure that another read must confirm.
     pub is_unconfirmed: bool,
+}
+
+impl Found {
+    /// Adds an observation of a service that is good, or bad for this reason.
+    pub(crate) fn observe(
+        &mut self,
+        service: &ServiceName,
+        source: Source,
+        subject: &str,
+        why: Option<String>,
+    ) {
+        let failure = why.map(|why| Failure::new(FailureKind::Other, why));
+        let observation = Observation::new(source, subject, failure);
+        self.observations.push((service.clone(), observation));
+    }
+
+    /// Adds the observations that the samples of database sensors amount to.
+    pub(crate) fn observe_databases(&mut self) {
+        let is_up =
+            |sample: &&Sample| matches!(sample.series.metric.as_str(), "database.up" | "redis.up");
+        for sample in Vec::from_iter(self.samples.iter().filter(is_up).cloned()) {
+            let why = (sample.value <= 0.0).then(|| "its database sensor fails".into());
+            if let Some(service) = &sample.service {
+                self.observe(service, Source::Sensor, &sample.series.to_string(), why);
+            }
+        }
+    }
 }
 
 /// What is known of a source before an extra collection cycle reads it.

@@ -30,6 +30,7 @@ pub use crate::sensors::source::{Info, Listener, Protocol, Source, Spec, Trial};
 
 use crate::{TelemetryConfig, sensors};
 use hale_model::SourceStatus;
+use hale_services::Monitoring;
 
 /// Every source, in the order of `hale status`. Kubernetes and AWS have no sensor in the actor,
 /// because one node reads them for the whole cluster.
@@ -58,13 +59,18 @@ pub static ALL: &[&dyn Source] = &[
 ];
 
 /// Reads each source with [`Trial::Read`] once, without a node. Stores nothing.
-pub async fn read_once(config: &TelemetryConfig) -> Vec<SourceStatus> {
+pub async fn read_once(config: &TelemetryConfig, monitoring: &Monitoring) -> Vec<SourceStatus> {
     let readable = ALL.iter().filter(|s| s.info().trial == Trial::Read);
     let specs: Vec<_> = readable.flat_map(|s| s.specs(config, &[])).collect();
     let mut status = Vec::new();
     for spec in specs {
+        let context = Context {
+            monitoring: monitoring.clone(),
+            ..Context::default()
+        };
+
         // Only invalid settings keep a sensor from starting, and validation reports those.
-        if let Ok(mut sensor) = (spec.start)(Context::default()).await {
+        if let Ok(mut sensor) = (spec.start)(context).await {
             status.extend(sensor.read(sensors::now()).await.status);
         }
     }

@@ -43,6 +43,7 @@ pub struct SystemLog {
     others: Folder,
     noise: Option<Noise>,
     cron: cron::Jobs,
+    lines: hale_services::Lines,
 }
 
 impl SystemLog {
@@ -57,6 +58,7 @@ impl SystemLog {
             others: folder().with_max_origins(MAX_PROGRAMS),
             noise: None,
             cron: cron::Jobs::default(),
+            lines: Default::default(),
         }
     }
 
@@ -96,7 +98,7 @@ impl SystemLog {
         };
         if let Writer::Service(service) = writer {
             origin.service = Some(service.clone());
-            hale_services::served::take_line(service.as_str(), &text);
+            self.lines.push(service, &text);
             return self.services.take_record(&origin, record, at);
         }
         if let Writer::Program(program) = writer {
@@ -134,6 +136,7 @@ impl SystemLog {
         found.events.extend(events);
         found.drops.merge(&drops);
         self.cron.flush(at, found);
+        found.lines.append(&mut self.lines);
         found.jobs.extend(self.services.take_jobs());
         found.jobs.extend(self.others.take_jobs());
     }

@@ -191,15 +191,6 @@ impl Cache {
         all
     }
 
-    /// Returns whether a service's container ran at the last collection cycle.
-    pub(crate) fn is_container_up(&self, service: &hale_model::ServiceName) -> bool {
-        lock(&self.latest).samples.values().any(|known| {
-            known.sample.series.metric == "process.container_up"
-                && known.sample.service.as_ref() == Some(service)
-                && known.sample.value > 0.0
-        })
-    }
-
     /// Returns the mount points whose space or inodes were last used to at least this percentage.
     pub(crate) fn mounts(&self, min_percent: f64) -> std::collections::BTreeSet<String> {
         let latest = lock(&self.latest);

@@ -12,6 +12,8 @@ use hale_model::change::{Change, ServiceChanges, Skipped};
 use hale_model::execution::{Conclusion, ExecutionReport};
 use hale_model::port::port;
 use hale_model::{Event, EventKind, NodeMode, ServiceName, StepStatus, Timestamp, redact};
+use hale_monitor::Input;
+use hale_services::Monitoring;
 use hale_services::served::CHECK_SUFFIX;
 use hale_snapshots::known_good::{PackageKeeper, Store};
 use hale_support::{IDLE_INTERVAL, next_tick, now};
@@ -23,8 +25,6 @@ use tokio::task::{AbortHandle, JoinSet};
 
 /// The store's directory within the data directory.
 const DIRECTORY: &str = "known-good";
-/// The file with the usual answers to probes, within the data directory.
-const ANSWERS_FILE: &str = "answers.json";
 /// The interval of a recorder that waits for its service to settle.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit for comparing one service on request. Another node waits only 3 s for the list.
@@ -37,6 +37,8 @@ const OWNER_RESTORE: &str = "data_owner_restore";
 #[derive(Clone)]
 pub struct KnownGood {
     pub(super) store: Store,
+    /// The monitors, which say when a state is good.
+    pub(super) monitoring: Monitoring,
     /// The comparisons with healthy hosts.
     pub peers: Arc<Comparisons>,
     pub(super) schemas: Arc<super::schemas::Readings>,
@@ -49,9 +51,9 @@ impl KnownGood {
     pub(super) fn open(deps: &Dependencies) -> Self {
         let store = Store::open(deps.data_dir.join(DIRECTORY));
         hale_services::health::restore_passed(store.passed_checks());
-        hale_services::health::answers::open(deps.data_dir.join(ANSWERS_FILE));
         Self {
             store,
+            monitoring: Monitoring::open(&deps.data_dir),
             peers: Arc::default(),
             schemas: Arc::default(),
             findings: Arc::default(),
@@ -75,6 +77,7 @@ impl KnownGood {
         let resources = Resources {
             clients: Clients::new(settings, secrets),
             known_good: self.store.clone(),
+            monitoring: self.monitoring.clone(),
         };
         Facts::new(target, Arc::new(resources))
     }
@@ -251,8 +254,16 @@ impl Context {
 
     /// Returns whether a local service that depends on this one fails, which a change here may have caused.
     fn has_failing_client(&self, service: &ServiceName) -> bool {
-        let mut failing = self.checks.failing().into_iter();
-        failing.any(|client| self.local_dependencies(&client).contains(service))
+        let services = self.deps.config.current().local_services();
+        let mut clients = services
+            .iter()
+            .filter(|client| self.local_dependencies(client).contains(service));
+        clients.any(|client| {
+            self.report(client)
+                .findings
+                .iter()
+                .any(|one| one.source.is_check())
+        })
     }
 
     /// Returns the services of this host that a service uses.
@@ -269,14 +280,23 @@ impl Context {
         let interval = self.deps.config.current().telemetry.interval.0;
         let mut recorder = Recorder::new(service.clone(), interval, facts);
         next_tick(BUSY_INTERVAL).await;
+        let (store, mut untried) = (&self.known_good.store, vec![]);
         loop {
-            let mut verdict = self.checks.verdict(&service);
-            let has_failing_client = self.has_failing_client(&service);
-            self.known_good
-                .store
-                .set_failing_client(&service, has_failing_client);
-            verdict.is_failing |= has_failing_client;
-            let is_busy = recorder.step(verdict).await;
+            store.set_failing_client(&service, self.has_failing_client(&service));
+            let is_busy = recorder.step(self.report(&service)).await;
+
+            // A change that is new, or newly loaded, explains a path that begins to fail.
+            let changes = store.changes(&service, now()).changes.into_iter();
+            let changes = changes.filter(|change| change.state != hale_model::change::State::Good);
+            let before = std::mem::replace(
+                &mut untried,
+                Vec::from_iter(changes.map(|c| (c.at, c.state))),
+            );
+            if untried.iter().any(|change| !before.contains(change)) {
+                self.known_good
+                    .monitoring
+                    .take(service.as_str(), Input::Changed);
+            }
             next_tick(if is_busy {
                 BUSY_INTERVAL
             } else {

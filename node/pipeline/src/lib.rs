@@ -7,7 +7,6 @@ pub mod audit;
 pub mod autonomy;
 pub mod backtest;
 pub mod cache;
-mod check_results;
 mod deploys;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -161,7 +160,6 @@ struct Context {
     shadow: ShadowTracker,
     relapses: relapses::Relapses,
     resolving: resolving::Resolving,
-    checks: check_results::CheckResults,
     known_good: KnownGood,
     map: Arc<map::Map>,
     senders: senders::Senders,
@@ -212,7 +210,6 @@ impl Pipeline {
             shadow: ShadowTracker::default(),
             relapses: relapses::Relapses::default(),
             resolving: resolving::Resolving::default(),
-            checks: check_results::CheckResults::default(),
             senders: senders::Senders::default(),
             rollouts: rollout::Rollouts::default(),
             safety: safety::Safety::default(),

@@ -40,10 +40,10 @@ impl Context {
     }
 
     async fn fails_through(&self, proxy: &ServiceName, backend: &ServiceName) -> bool {
-        let checks = self.checks.verdict(backend);
-        let is_healthy = checks.passed_at.is_some()
-            && !checks.is_failing
-            && checks
+        let report = self.report(backend);
+        let is_healthy = report.passed_at.is_some()
+            && !report.is_amiss()
+            && report
                 .recovered_at
                 .is_none_or(|at| now().since(at) > PROXY_RECOVERY_DELAY);
         let config = self.deps.config.current();

@@ -218,7 +218,7 @@ impl Context {
         let mut failing = self.paging.failing_services().into_iter();
         if !self.is_compared(service)
             || !self.read_stale(|ledger| is_peer(ledger, from, &config.node.environment, service))
-            || self.checks.verdict(service).is_failing
+            || self.report(service).is_amiss()
             || failing.any(|(_, name, urgency)| name == *service && urgency >= request.urgency)
         {
             return None;

@@ -56,6 +56,7 @@ impl Context {
         config.protected.push(self.deps.data_dir.clone());
         config.data_dir = std::path::absolute(&self.deps.data_dir).ok();
         config.known_good = self.known_good.store.clone();
+        config.monitoring = self.known_good.monitoring.clone();
         config.step_helper = step_helper::command_line();
         config
     }
@@ -66,9 +67,19 @@ impl Context {
         if applied.is_none() {
             tracing::warn!("the sensors are busy; they will change after this collection cycle");
         }
+
         // The last result of a removed check would otherwise count as a failure forever.
-        self.checks
-            .forget(|service| has_lost_a_check(previous, next, service));
+        let (monitoring, services) = (
+            &self.known_good.monitoring,
+            self.deps.config.current().local_services(),
+        );
+        monitoring.retain(|name| services.iter().any(|service| service.as_str() == name));
+        for service in services
+            .iter()
+            .filter(|one| has_lost_a_check(previous, next, one))
+        {
+            monitoring.take(service.as_str(), hale_monitor::Input::Reconfigured);
+        }
     }
 }
 

@@ -82,7 +82,7 @@ impl Context {
                 continue;
             };
             // A failing service has an incident, which says more.
-            if self.checks.verdict(&service).is_failing || self.is_in_maintenance(Some(&service)) {
+            if self.report(&service).is_amiss() || self.is_in_maintenance(Some(&service)) {
                 continue;
             }
             let changes = Vec::from_iter(

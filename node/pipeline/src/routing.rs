@@ -40,7 +40,6 @@ impl Context {
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
         self.map.observe(&batch.samples);
         self.senders.observe(batch.at, &batch.samples);
-        self.checks.observe(batch.at, &batch.samples);
         self.known_good.retract_unused(&batch.events);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
         let accepted = self.slots.baseline.call(HANDOFF_TIMEOUT, observe).await;
@@ -99,7 +98,10 @@ impl Context {
         }
         (self.slots.baseline).send(hale_baseline::actor::Message::Outage(outage(&change)));
         if let Change::Opened(_) = &change {
-            let checks = incident.service.as_ref().and_then(|s| self.checks.get(s));
+            let checks = incident
+                .service
+                .as_ref()
+                .and_then(|s| self.report(s).checks);
             let passed_at = checks.and_then(|checks| checks.failing_at.and(checks.passed_at));
             self.deps.history.detected(incident, passed_at);
             let is_planned = self.is_in_maintenance(incident.service.as_ref());
@@ -213,7 +215,10 @@ impl Context {
             confidence = decision.confidence.total,
             "{}", decision.rationale
         );
-        let checks = incident.service.as_ref().and_then(|s| self.checks.get(s));
+        let checks = incident
+            .service
+            .as_ref()
+            .and_then(|s| self.report(s).checks);
         if checks.is_some_and(|c| c.failing_at.is_some()) {
             self.resolving.forget_fix(&incident.id);
         }

@@ -131,9 +131,6 @@ impl Context {
                     context.terms(Some(&request.0), request.1.as_ref())
                 },
             ),
-            failing_sensor: context_port(self, |context, service| async move {
-                context.checks.failing_sensor(&service, now())
-            }),
             windows: context_port(self, |context, ()| async move {
                 let consensus = &context.deps.consensus;
                 let active = |l: &hale_consensus::Ledger| context.deps.windows.active(l);
@@ -142,7 +139,7 @@ impl Context {
                 fresh.unwrap_or_else(|_| consensus.read_stale(active))
             }),
             checks: context_port(self, |context, service| async move {
-                context.checks.get(&service)
+                context.report(&service).checks
             }),
             traces: context_port(self, |context, service| async move {
                 let message = |reply| hale_telemetry::Message::Traces(service, reply);

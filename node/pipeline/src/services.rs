@@ -8,10 +8,10 @@ use hale_api::{
 use hale_executor::consent::{self, Consent};
 use hale_facts::facts::traits;
 use hale_host::manager::Managed;
-use hale_host::systemd;
 use hale_model::diagnosis::Verdict;
 use hale_model::{IncidentId, ServiceName, SymptomKind, redact};
-use hale_services::served::{self, Coverage};
+use hale_monitor::Report;
+use hale_services::Coverage;
 use hale_support::now;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -79,10 +79,7 @@ impl Context {
         let (incident, failure) = self.lasting_failure(service).unzip();
         let (verdict, reason) = match failure {
             Some(text) => (ServiceVerdict::Fails, text),
-            None => {
-                let (verdict, reason) = self.without_incident(service);
-                (verdict, reason.to_owned())
-            }
+            None => shown_verdict(&self.report(service)),
         };
 
         ServiceInstance {
@@ -113,34 +110,6 @@ impl Context {
         found.pop()
     }
 
-    fn without_incident(&self, service: &ServiceName) -> (ServiceVerdict, &'static str) {
-        use ServiceVerdict::{Doubtful, Serves, Stopped, Unknown, Works};
-        let checks = self.checks.verdict(service);
-        let managed = Managed::with_manager(self.known_good.facts(service).target());
-        let is_idle = matches!(&managed, Some(Managed::Unit(unit)) if systemd::is_idle(unit));
-
-        if is_idle {
-            (Stopped, "its unit is not running")
-        } else if checks.is_failing {
-            (
-                Doubtful,
-                "a check or its clients show a fault that is not confirmed yet",
-            )
-        } else if served::has_served_within(service.as_str(), SERVING_PERIOD) == Some(true) {
-            (Serves, "it has served clients in the last minute")
-        } else if checks.passed_at.is_some() {
-            (Works, "its checks pass")
-        } else if matches!(managed, Some(Managed::Container(_)))
-            && !self.deps.cache.is_container_up(service)
-        {
-            (Stopped, "its container did not run at the last reading")
-        } else if managed.is_some() {
-            (Works, "its manager reports no fault")
-        } else {
-            (Unknown, "no check or client has shown whether it works")
-        }
-    }
-
     async fn coverage(self: &Arc<Self>, service: &ServiceName) -> ServiceCoverage {
         let facts = self.known_good.facts(service).watching();
         let config = self.deps.config.current();
@@ -149,12 +118,16 @@ impl Context {
             .clients
             .iter()
             .any(|one| one.service == *service);
-        let Coverage { seen, mut gaps } = Coverage::of(service.as_str())
+        let Coverage { seen, mut gaps } = self
+            .known_good
+            .monitoring
+            .service(service.as_str())
+            .coverage()
             .filter(|_| has_watch)
             .unwrap_or_else(|| {
                 let manager =
                     Managed::with_manager(facts.target()).map(|_| "its manager".to_owned());
-                let checks = self.checks.get(service).map(|_| "its checks".to_owned());
+                let checks = self.report(service).checks.map(|_| "its checks".to_owned());
                 Coverage {
                     seen: manager.into_iter().chain(checks).collect(),
                     gaps: vec![
@@ -220,6 +193,25 @@ impl Context {
             ..ServiceCoverage::default()
         }
     }
+}
+
+fn shown_verdict(report: &Report) -> (ServiceVerdict, String) {
+    use ServiceVerdict::{Doubtful, Fails, Serves, Stopped, Unknown, Works};
+    let (verdict, reason) = match report.verdict(now().minus(SERVING_PERIOD)) {
+        // A failure's own words may quote a response, which only its incident masks.
+        Verdict::Fails(_) => (Fails, "its runtime, a check or its clients show a fault"),
+        Verdict::Doubtful(_) => (
+            Doubtful,
+            "a check or its clients show a fault that is not confirmed yet",
+        ),
+        Verdict::Removed(why) => return (Stopped, why),
+        Verdict::Serves => (Serves, "it has served clients in the last minute"),
+        Verdict::Works if report.is_amiss() => (Doubtful, "a check warns"),
+        Verdict::Works if report.passed_at.is_some() => (Works, "its checks pass"),
+        Verdict::Works if report.is_running => (Works, "its manager reports no fault"),
+        Verdict::Works => (Unknown, "no check or client has shown whether it works"),
+    };
+    (verdict, reason.into())
 }
 
 fn shown(consent: Consent, service: &ServiceName) -> RestartConsent {

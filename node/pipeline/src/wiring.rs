@@ -16,8 +16,7 @@ use hale_model::diagnosis::Diagnosis;
 use hale_model::error::with_causes;
 use hale_model::ledger::{Answer, Command, LedgerError};
 use hale_model::{
-    Digest, Incident, IncidentId, PlaybookName, ProbeResults, Reading, Sample, ServiceName,
-    Timestamp,
+    Digest, Incident, IncidentId, PlaybookName, ProbeResults, Reading, ServiceName, Timestamp,
 };
 use hale_storage::store::Part;
 use hale_telemetry::{ConsumersQuery, Telemetry};
@@ -30,8 +29,6 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(17).saturating_mul(MAX_S
 
 /// The playbook and service whose history is requested.
 type HistoryRequest = (PlaybookName, Option<ServiceName>);
-/// The start and the samples of a collection cycle without a batch.
-type QuietCycle = (Timestamp, Vec<Sample>);
 
 impl Context {
     pub(super) fn telemetry(self: &Arc<Self>) -> Child {
@@ -39,9 +36,7 @@ impl Context {
         let arguments = move || hale_telemetry::Arguments {
             config: context.deps.config.current().telemetry.clone(),
             hand_on: context_port(&context, Self::on_batch),
-            quiet_cycle: context_port(&context, |context, cycle: QuietCycle| async move {
-                context.checks.observe_quiet(cycle.0, &cycle.1);
-            }),
+            monitoring: context.known_good.monitoring.clone(),
             log_positions: Some(context.deps.log_positions.clone()),
         };
         Child::new("telemetry", &self.slots.telemetry, || Telemetry, arguments)
@@ -81,7 +76,7 @@ impl Context {
                 policy: context_port(&context, |context, request: PolicyAsked| async move {
                     let service = request.service.as_ref();
                     let mut policy = context.levels(|l| l.of(&request.playbook, service).1);
-                    let checks = service.and_then(|service| context.checks.get(service));
+                    let checks = service.and_then(|service| context.report(service).checks);
                     policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
                     let (senders, config) = (&context.senders, context.deps.config.current());
                     policy.unverified =

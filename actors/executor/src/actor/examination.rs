@@ -6,6 +6,7 @@ use hale_facts::facts::Facts;
 use hale_model::cause::Kind;
 use hale_model::diagnosis::Verdict;
 use hale_model::{Incident, ServiceName, redact};
+use hale_monitor::Source;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -17,15 +18,16 @@ const SENSOR_POLL_INTERVAL: Duration = Duration::from_millis(100);
 impl Shared {
     /// Returns the state of an incident's service, even if the playbook has another target.
     pub(super) async fn examine_service(&self, incident: &Incident) -> ServiceState {
-        let reported = match &incident.service {
-            Some(service) => self.await_sensors(service).await,
-            None => None,
-        };
+        if let Some(service) = &incident.service
+            && let Some(name) = self.await_sensors(service).await
+        {
+            return ServiceState::Unknown(format!("{name} has not passed yet"));
+        }
         let env = self.env(incident, &BTreeMap::new()).await;
         let facts = crate::facts::about(&env, &self.tools.resources);
 
         // The pager waits for clients, so none has to be served yet.
-        match Box::pin(hale_facts::verdict::of(&facts, Duration::ZERO, reported)).await {
+        match Box::pin(hale_facts::verdict::of(&facts, wall())).await {
             Verdict::Serves | Verdict::Works => ServiceState::Works,
             Verdict::Doubtful(why) if !shows_failure(&facts).await => ServiceState::Unknown(why),
             Verdict::Doubtful(why) | Verdict::Fails(why) | Verdict::Removed(why) => {
@@ -34,17 +36,21 @@ impl Shared {
         }
     }
 
-    /// Returns what a service's check programs and database sensors hold against it. A failure from
-    /// before this moment says nothing about the run, so this waits for their next result.
-    async fn await_sensors(&self, service: &ServiceName) -> Option<Verdict> {
+    /// Waits for the next result of a service's failing check programs and database sensors, because
+    /// one from before this moment says nothing about the run. Returns the name of one that has none.
+    async fn await_sensors(&self, service: &ServiceName) -> Option<String> {
         let (began, deadline) = (wall(), Instant::now() + SENSOR_TIMEOUT);
         loop {
-            let (name, at) = (self.ports.guards.failing_sensor)(service.clone()).await?;
-            if at >= began {
-                return Some(Verdict::Fails(format!("{name} still fails")));
-            }
+            let report = self.tools.resources.monitoring.report(service.as_str());
+            let sensors = report
+                .findings
+                .into_iter()
+                .filter(|one| one.source == Source::Sensor);
+            let newest = sensors
+                .max_by_key(|one| one.latest)
+                .filter(|one| one.latest < began)?;
             if Instant::now() >= deadline {
-                return Some(Verdict::Doubtful(format!("{name} has not passed yet")));
+                return Some(newest.subject);
             }
             sleep(SENSOR_POLL_INTERVAL).await;
         }

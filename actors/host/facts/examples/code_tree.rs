@@ -2,7 +2,7 @@
 //! same metadata.
 
 use hale_facts::facts::{Facts, Resources};
-use hale_facts::recorder::{Recorder, Verdict};
+use hale_facts::recorder::Recorder;
 use hale_host::Target;
 use hale_model::{ServiceName, Timestamp};
 use hale_snapshots::known_good::Store;
@@ -52,10 +52,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut step = async |recovered: i64| {
         let (before, passed_at) = (cpu(), Some(Timestamp::from_secs(1 << 33)));
         recorder
-            .step(Verdict {
-                is_failing: false,
+            .step(hale_monitor::Report {
                 passed_at,
                 recovered_at: Some(Timestamp::from_millis(started_ms + recovered)),
+                ..Default::default()
             })
             .await;
         cpu().saturating_sub(before).as_secs_f64() * 1000.0

@@ -217,6 +217,15 @@ impl Facts {
         &self.target
     }
 
+    /// Returns what the service's monitor knows. This sends no probe.
+    pub fn report(&self) -> hale_monitor::Report {
+        self.resources.monitoring.report(self.name())
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.target.text("name").unwrap_or_default()
+    }
+
     /// Returns the facts about another target on this host, such as a dependency.
     pub fn about(&self, target: Target) -> Self {
         Self::new(target, Arc::clone(&self.resources))

@@ -18,6 +18,7 @@ use hale_host::proc::{self, Process};
 use hale_host::time::now;
 use hale_host::{Properties, blocking};
 use hale_model::{ServiceName, Timestamp};
+use hale_monitor::Report;
 use hale_snapshots::known_good::Store;
 use hale_snapshots::watch::Watch;
 use probation::Probation;
@@ -39,17 +40,6 @@ const MIN_IDLE_DELAY: Duration = Duration::from_secs(10);
 const BUSY_PERIOD: Duration = Duration::from_secs(15);
 const WRITE_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// The results of a service's checks. The default means that it has none.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Verdict {
-    /// Whether the latest result of one of them is a failure.
-    pub is_failing: bool,
-    /// When one last passed.
-    pub passed_at: Option<Timestamp>,
-    /// When one last passed after a failure.
-    pub recovered_at: Option<Timestamp>,
-}
-
 /// The result of reading a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
@@ -68,7 +58,9 @@ pub struct Recorder {
     facts: Box<dyn Fn() -> Facts + Send + Sync>,
     sweep_interval: Duration,
     created_at: Timestamp,
-    verdict: Verdict,
+    /// What its monitor said at the last step, and whether its state could then be good.
+    report: Report,
+    is_held: bool,
     /// The unit's properties, until an event may have changed them.
     unit: Option<Properties>,
     /// The main process and the oldest worker.
@@ -105,7 +97,8 @@ impl Recorder {
             facts: Box::new(facts),
             sweep_interval: interval.min(MAX_SWEEP_INTERVAL),
             created_at: now(),
-            verdict: Verdict::default(),
+            report: Report::default(),
+            is_held: false,
             unit: None,
             processes: vec![],
             invocation: Watch::default(),
@@ -124,17 +117,30 @@ impl Recorder {
         }
     }
 
-    /// Does what is due. Returns whether the next step should follow within a second.
-    pub async fn step(&mut self, mut verdict: Verdict) -> bool {
-        // An announced deploy is good only when its watch has ended.
-        verdict.is_failing |= self.store.deploy(&self.service).is_some();
-        let previous = std::mem::replace(&mut self.verdict, verdict);
-        if verdict.is_failing {
+    /// Does what is due, given the service's report. Returns whether the next step should follow
+    /// within a second.
+    pub async fn step(&mut self, report: Report) -> bool {
+        // An announced deploy is good only when its watch has ended, and a change here may be why a
+        // client fails.
+        let is_held = report.is_amiss()
+            || self.store.deploy(&self.service).is_some()
+            || self.store.has_failing_client(&self.service);
+        self.store.set_served(&self.service, report.served_at);
+        let phase = |own: &Self| {
+            (
+                own.is_held,
+                own.report.recovered_at,
+                own.report.passed_at.is_some(),
+            )
+        };
+        let previous = phase(self);
+        (self.report, self.is_held) = (report, is_held);
+
+        if is_held {
             self.probation = None;
         } else {
             self.store.confirm_use(&self.service, now());
-            let phase = |v: Verdict| (v.is_failing, v.recovered_at, v.passed_at.is_some());
-            if phase(previous) != phase(verdict) || self.has_restarted() || self.sweep().await {
+            if previous != phase(self) || self.has_restarted() || self.sweep().await {
                 (self.event_at, self.read_at) = (Instant::now(), Instant::now());
                 self.unit = None;
             }
@@ -145,7 +151,7 @@ impl Recorder {
             {
                 Box::pin(self.read()).await;
             }
-            if !self.processes.is_empty() || verdict.passed_at.is_some() {
+            if !self.processes.is_empty() || self.report.passed_at.is_some() {
                 Box::pin(self.add_siblings()).await;
                 Box::pin(self.add_schemas()).await;
                 Box::pin(self.sample_usage()).await;

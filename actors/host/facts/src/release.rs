@@ -4,30 +4,19 @@ use crate::facts::{Facts, snapshots};
 use crate::verdict;
 use hale_host::manager::Managed;
 use hale_host::{ReadError, blocking, config_test, proc};
-use hale_model::diagnosis::Verdict;
 use hale_model::{Timestamp, human, redact};
-use hale_services::health::{FailureKind, answers};
+use hale_monitor::Source;
 use std::time::{Duration, Instant};
 
 const MAX_TEXT_BYTES: usize = 600;
 
-/// Whether a service works at one moment.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Condition {
-    /// Its manager and its probes find nothing wrong.
-    #[default]
-    Up,
-    /// It does not serve, in a way that a start also does.
-    Silent(String),
-    /// It has exited, or responds with an error.
-    Broken(String),
-}
-
 /// One examination of a service.
 #[derive(Debug, Clone, Default)]
 pub struct Look {
-    /// Whether it works.
-    pub condition: Condition,
+    /// How it fails, if it does.
+    pub failure: Option<String>,
+    /// Whether a service that is still starting would not fail in that way.
+    pub rules_out_start: bool,
     /// Its oldest process.
     pub pid: Option<i32>,
     /// How often systemd has restarted it.
@@ -42,11 +31,7 @@ pub struct Look {
 /// If its manager or its processes cannot be read.
 pub async fn look(facts: &Facts) -> Result<Look, ReadError> {
     let service = facts.service().await?.cloned().unwrap_or_default();
-    let (unit, of_manager) = (facts.unit().await?, verdict::of_manager(facts).await?);
-    let began = Instant::now();
-    let health = facts.health().await?;
-    let latency = began.elapsed();
-
+    let (unit, runtime) = (facts.unit().await?, verdict::of_runtime(facts).await?);
     let target = facts.target();
     let has_exited = match unit {
         Some(unit) => unit.sub_state.starts_with("auto-restart"),
@@ -55,30 +40,30 @@ pub async fn look(facts: &Facts) -> Result<Look, ReadError> {
                 && (Managed::with_manager(target).is_some() || target.text("pid_file").is_some())
         }
     };
-    let failure = health.and_then(|health| Some((health, health.error_message()?.to_owned())));
-    let condition = match (of_manager, failure) {
-        (Some(Verdict::Fails(why) | Verdict::Removed(why)), _) => Condition::Broken(why),
-        _ if has_exited => Condition::Broken("it has exited".into()),
-        (Some(Verdict::Doubtful(why)), _) => Condition::Silent(why),
-        (_, Some((health, why))) => match (health.status, health.failure) {
-            // A container may have a proxy of its own in front of what is starting.
-            (Some(502 | 504), _) if !service.is_proxy => Condition::Silent(why),
-            (Some(503), _) => Condition::Silent(why),
-            (Some(_), _) | (_, Some(FailureKind::WrongBody)) => Condition::Broken(why),
-            _ => Condition::Silent(why),
-        },
-        _ if answers::awaits_first_answer(target.text("name").unwrap_or_default()) => {
-            Condition::Silent("it has not answered a probe yet".into())
+    let runtime = match runtime {
+        None | Some((Source::Transition, _)) if has_exited => {
+            Some((Source::Runtime, "it has exited".into()))
         }
-        _ => Condition::Up,
+        other => other,
     };
+
+    let began = Instant::now();
+    let report = verdict::examine(facts, runtime).await?;
+    let latency = began.elapsed();
+    let fault = report.fault();
+    let unanswered = report
+        .awaits_first_answer
+        .then(|| "it has not answered a probe yet".into());
 
     let processes = proc::existing(&service.pids)?;
     let oldest = processes
         .iter()
         .min_by_key(|one| (one.started_ticks, one.pid));
     Ok(Look {
-        condition,
+        failure: fault
+            .map(|fault| fault.failure.message.clone())
+            .or(unanswered),
+        rules_out_start: fault.is_some_and(|fault| fault.rules_out_start(service.is_proxy)),
         pid: oldest.map(|one| one.pid),
         restarts: unit.map_or(0, |unit| unit.restarts),
         latency,

@@ -1,20 +1,19 @@
-//! Decides whether a service works, from its manager, its probes and its clients.
+//! Examines a service now: asks its runtime, repeats its checks and probes, and lets its monitor judge.
 
 use crate::facts::unit::Unit;
-use crate::facts::{Facts, snapshots};
+use crate::facts::{Facts, health, snapshots};
 use hale_host::ReadError;
 use hale_host::manager::{Managed, State};
 use hale_model::diagnosis::Verdict;
-use hale_model::redact;
-use hale_services::served;
-use std::time::Duration;
+use hale_model::{Timestamp, redact};
+use hale_monitor::{Failure, FailureKind, Observation, Report, Source};
 
-/// Returns the verdict on a service. Only the clients of the last `period` count as served.
-///
-/// `reported` is what its check programs and database sensors hold against it. Only their sensors
-/// may run those.
-pub async fn of(facts: &Facts, period: Duration, reported: Option<Verdict>) -> Verdict {
-    let verdict = Box::pin(read(facts, period, reported)).await;
+/// What a runtime holds against a service.
+type Objection = Option<(Source, String)>;
+
+/// Returns the verdict on a service. Only the clients after `since` count as served.
+pub async fn of(facts: &Facts, since: Timestamp) -> Verdict {
+    let verdict = Box::pin(read(facts, since)).await;
     let verdict =
         verdict.unwrap_or_else(|why| Verdict::Doubtful(format!("it cannot be examined: {why}")));
 
@@ -28,102 +27,100 @@ pub async fn of(facts: &Facts, period: Duration, reported: Option<Verdict>) -> V
     }
 }
 
-/// Returns what the service's manager holds against it.
-pub(crate) async fn of_manager(facts: &Facts) -> Result<Option<Verdict>, ReadError> {
+async fn read(facts: &Facts, since: Timestamp) -> Result<Verdict, ReadError> {
+    let mut runtime = of_runtime(facts).await?;
+
+    // Another process may answer on the port of a service that has failed. If the service was taken
+    // away on purpose, that process is its successor.
+    if let Some((Source::Stopped, _)) = runtime {
+        let has_successor = facts.health().await?.is_some_and(|health| health.is_up);
+        let absence = hale_host::boot::absence(facts.target()).map(|why| (Source::Runtime, why));
+        runtime = absence.or(runtime).filter(|_| !has_successor);
+    }
+
+    let report = examine(facts, runtime).await?;
+    let is_repeated = report
+        .fault()
+        .is_some_and(|fault| !matches!(fault.source, Source::Runtime | Source::Sensor));
+    let verdict = match report.verdict(since) {
+        Verdict::Fails(why) if is_repeated => Verdict::Fails(format!("it still fails: {why}")),
+        verdict => verdict,
+    };
+
+    // An empty database passes every check, so only a person can tell when this has ended.
+    if report.fault().is_none()
+        && let Some(point) = snapshots::lost_volume(facts).await?
+    {
+        let point = redact::text(&point.to_string_lossy()).into_owned();
+        let why = format!("it runs without its data, because {point} is no longer mounted");
+        return Ok(Verdict::Removed(why));
+    }
+    Ok(verdict)
+}
+
+/// Returns the monitor's report, given what the runtime has just said.
+pub(crate) async fn examine(facts: &Facts, runtime: Objection) -> Result<Report, ReadError> {
+    let observe =
+        |(source, why)| Observation::new(source, "", Some(Failure::new(FailureKind::Other, why)));
+    Box::pin(health::examine(facts, runtime.map(observe))).await
+}
+
+pub(crate) async fn of_runtime(facts: &Facts) -> Result<Objection, ReadError> {
     Ok(match Managed::with_manager(facts.target()) {
         Some(Managed::Unit(_)) => facts.unit().await?.and_then(of_unit),
         Some(Managed::Container(_)) => (facts.container().await?)
             .filter(|container| !container.is_up())
-            .map(|_| Verdict::Doubtful("its container is not running and healthy".into())),
+            .map(|_| {
+                (
+                    Source::Transition,
+                    "its container is not running and healthy".into(),
+                )
+            }),
         Some(program) => of_program(program.name(), Box::pin(program.status()).await?.state),
         None => None,
     })
 }
 
-async fn read(
-    facts: &Facts,
-    period: Duration,
-    reported: Option<Verdict>,
-) -> Result<Verdict, ReadError> {
-    let of_manager = of_manager(facts).await?;
-    // This includes the failures of its clients.
-    let health = facts.health().await?;
-
-    // Another process may answer on the port of a service that has failed. If the service was taken
-    // away on purpose, that process is its successor.
-    let has_successor = health.is_some_and(|health| health.is_up);
-    match of_manager {
-        Some(Verdict::Removed(_)) if has_successor => {}
-        Some(Verdict::Removed(why)) => {
-            let absence = hale_host::boot::absence(facts.target());
-            return Ok(absence.map_or(Verdict::Removed(why), Verdict::Fails));
-        }
-        Some(verdict) => return Ok(verdict),
-        None => {}
-    }
-    if let Some(failure) = health.and_then(|health| health.error_message()) {
-        return Ok(Verdict::Fails(format!("it still fails: {failure}")));
-    }
-    if let Some(verdict) = reported {
-        return Ok(verdict);
-    }
-
-    // An empty database passes every check, so only a person can tell when this has ended.
-    if let Some(point) = snapshots::lost_volume(facts).await? {
-        let point = redact::text(&point.to_string_lossy()).into_owned();
-        let why = format!("it runs without its data, because {point} is no longer mounted");
-        return Ok(Verdict::Removed(why));
-    }
-
-    let name = facts.target().text("name").unwrap_or_default();
-    if served::is_in_doubt(name) {
-        let why = "its clients are not served as they used to be";
-        return Ok(Verdict::Doubtful(why.into()));
-    }
-    Ok(match served::has_served_within(name, period) {
-        Some(true) => Verdict::Serves,
-        Some(false) | None => Verdict::Works,
-    })
-}
-
 /// Returns what systemd holds against a service.
-fn of_unit(unit: &Unit) -> Option<Verdict> {
+fn of_unit(unit: &Unit) -> Objection {
     let name = &unit.name;
     if unit.loops_behind_socket() && !unit.is_down() {
-        return Some(Verdict::Doubtful(format!(
-            "{name} has just failed several times"
-        )));
+        return Some((
+            Source::Transition,
+            format!("{name} has just failed several times"),
+        ));
     }
     if unit.is_job || unit.is_active {
         return None;
     }
     if unit.is_changing {
         let state = &unit.active_state;
-        return Some(Verdict::Doubtful(format!("{name} is {state}")));
+        return Some((Source::Transition, format!("{name} is {state}")));
     }
 
     // A socket or a timer starts an idle unit again.
     let is_idle = unit.active_state == "inactive";
     let is_triggered = !unit.triggered_by.is_empty();
     match (unit.load_state.as_str(), unit.unit_file_state.as_str()) {
-        ("not-found", _) => Some(Verdict::Removed(format!("{name} was removed"))),
-        ("masked", _) => Some(Verdict::Removed(format!("{name} was masked"))),
-        _ if !is_idle => Some(Verdict::Fails(format!("{name} has failed"))),
+        ("not-found", _) => Some((Source::Stopped, format!("{name} was removed"))),
+        ("masked", _) => Some((Source::Stopped, format!("{name} was masked"))),
+        _ if !is_idle => Some((Source::Runtime, format!("{name} has failed"))),
         _ if is_triggered => None,
-        (_, "enabled") => Some(Verdict::Fails(format!("{name} is stopped"))),
-        _ => Some(Verdict::Removed(format!(
-            "{name} is stopped and not enabled"
-        ))),
+        (_, "enabled") => Some((Source::Runtime, format!("{name} is stopped"))),
+        _ => Some((
+            Source::Stopped,
+            format!("{name} is stopped and not enabled"),
+        )),
     }
 }
 
 /// Returns what Supervisor or pm2 holds against a service.
-fn of_program(name: &str, state: State) -> Option<Verdict> {
+fn of_program(name: &str, state: State) -> Objection {
     match state {
         State::Running | State::Finished => None,
-        State::Starting => Some(Verdict::Doubtful(format!("{name} is starting"))),
-        State::Stopped => Some(Verdict::Removed(format!("{name} was stopped"))),
-        State::Down | State::Looping => Some(Verdict::Fails(format!("{name} is down"))),
+        State::Starting => Some((Source::Transition, format!("{name} is starting"))),
+        State::Stopped => Some((Source::Stopped, format!("{name} was stopped"))),
+        State::Down | State::Looping => Some((Source::Runtime, format!("{name} is down"))),
     }
 }
 
@@ -146,8 +143,8 @@ mod tests {
             unit.triggered_by = triggers.iter().map(|name| (*name).into()).collect();
             match of_unit(&unit) {
                 None => "clear",
-                Some(Verdict::Fails(_)) => "fails",
-                Some(Verdict::Removed(_)) => "removed",
+                Some((Source::Runtime, _)) => "fails",
+                Some((Source::Stopped, _)) => "removed",
                 Some(_) => "other",
             }
         };
@@ -168,15 +165,29 @@ mod tests {
         let checks = serde_json::json!([{ "tcp": address }]);
         target.settings.insert("name".into(), "mill".into());
         target.settings.insert("health_checks".into(), checks);
-        let verdict = async |reported| {
-            let facts = Facts::new(target.clone(), Arc::default());
-            of(&facts, Duration::from_secs(60), reported).await
+        let resources = Arc::new(crate::facts::Resources::default());
+        let verdict = async || {
+            let facts = Facts::new(target.clone(), Arc::clone(&resources));
+            of(&facts, Timestamp::default()).await
+        };
+        let run_program = |failure| {
+            let observation = Observation::new(Source::Sensor, "flour", failure);
+            resources
+                .monitoring
+                .take("mill", hale_monitor::Input::Observed(observation));
         };
 
-        assert_eq!(verdict(None).await, Verdict::Works);
-        let program = Verdict::Fails("its check flour still fails".into());
-        assert_eq!(verdict(Some(program.clone())).await, program);
+        assert_eq!(verdict().await, Verdict::Works);
+        run_program(Some(Failure::new(
+            FailureKind::Other,
+            "its check flour fails",
+        )));
+        assert_eq!(
+            verdict().await,
+            Verdict::Fails("its check flour fails".into())
+        );
+        run_program(None);
         drop(listener);
-        assert!(matches!(verdict(None).await, Verdict::Fails(_)));
+        assert!(matches!(verdict().await, Verdict::Fails(_)));
     }
 }

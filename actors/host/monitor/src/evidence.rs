@@ -81,8 +81,12 @@ impl Series {
 
         // A fault takes the place of a client's requests. A scanner behind the same address, which is
         // left alone at night, has a rate of its own.
-        let expected = self.usual_interval.map_or(0.0, |usual| self.length().as_secs_f32() / usual.max(1.0));
-        self.count >= count && self.length() >= rule.duration && self.count as f32 >= MIN_DEMAND * expected
+        let expected = self
+            .usual_interval
+            .map_or(0.0, |usual| self.length().as_secs_f32() / usual.max(1.0));
+        self.count >= count
+            && self.length() >= rule.duration
+            && self.count as f32 >= MIN_DEMAND * expected
     }
 }
 
@@ -93,7 +97,12 @@ pub(crate) struct Evidence(BTreeMap<Key, Series>);
 
 impl Evidence {
     /// Adds a bad observation. Returns its series, unless there are too many.
-    pub(crate) fn add(&mut self, now: Timestamp, key: Key, failure: Failure) -> Option<&mut Series> {
+    pub(crate) fn add(
+        &mut self,
+        now: Timestamp,
+        key: Key,
+        failure: Failure,
+    ) -> Option<&mut Series> {
         let is_minor = matches!(key.1, Subject::Route(..) | Subject::Error(_));
         if is_minor && self.0.len() >= MAX_SERIES && !self.0.contains_key(&key) {
             return None;
@@ -138,7 +147,11 @@ impl Evidence {
     pub(crate) fn expire(&mut self, now: Timestamp) {
         self.end_all(|(source, subject), series| {
             let is_path = matches!(subject, Subject::Route(Channel::Log | Channel::Proxy, _));
-            let max_gap = if is_path { COINCIDENCE } else { source.rule().max_gap };
+            let max_gap = if is_path {
+                COINCIDENCE
+            } else {
+                source.rule().max_gap
+            };
             now.since(series.latest) > max_gap
         });
     }
@@ -147,8 +160,14 @@ impl Evidence {
         self.0.iter()
     }
 
-    pub(crate) fn of(&self, is_selected: impl Fn(Source) -> bool) -> impl Iterator<Item = (&Subject, &Series)> {
-        let selected = self.0.iter().filter(move |((source, _), _)| is_selected(*source));
+    pub(crate) fn of(
+        &self,
+        is_selected: impl Fn(Source) -> bool,
+    ) -> impl Iterator<Item = (&Subject, &Series)> {
+        let selected = self
+            .0
+            .iter()
+            .filter(move |((source, _), _)| is_selected(*source));
         selected.map(|((_, subject), series)| (subject, series))
     }
 }

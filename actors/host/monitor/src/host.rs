@@ -19,7 +19,8 @@ impl Monitors {
             Input::Requests { is_past, all } => {
                 if let Some(upstream) = self.get_mut(service).role.upstream.clone() {
                     let log = (Channel::Proxy, service);
-                    self.get_mut(&upstream).take_requests(now, log, *is_past, all);
+                    self.get_mut(&upstream)
+                        .take_requests(now, log, *is_past, all);
                 }
             }
             Input::Polled(role) => {
@@ -61,11 +62,15 @@ impl Monitors {
     }
 
     fn complete(&self, now: Timestamp, service: &str, report: Report) -> Report {
-        let upstream = self.0.get(service).and_then(|own| own.role.upstream.as_ref());
+        let upstream = self
+            .0
+            .get(service)
+            .and_then(|own| own.role.upstream.as_ref());
         let upstream = upstream.and_then(|name| self.0.get(name));
         let has_errors = report.served_percent.is_some_and(|percent| percent < 100);
         Report {
-            answers_itself: has_errors && upstream.is_some_and(|one| one.has_access_log() && !one.shows_trouble(now)),
+            answers_itself: has_errors
+                && upstream.is_some_and(|one| one.has_access_log() && !one.shows_trouble(now)),
             ..report
         }
     }

@@ -9,6 +9,7 @@ use crate::report::Finding;
 use crate::table::{COINCIDENCE, MOMENT, Needs, PERSISTENCE, Source};
 use crate::usual::Channel;
 use hale_model::Timestamp;
+use std::time::Duration;
 
 /// The share of requests in percent above which a service still serves its clients.
 const MIN_SERVED_PERCENT: u8 = 50;
@@ -36,11 +37,19 @@ pub(crate) struct Judge<'a> {
 
 impl Judge<'_> {
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        let all = self.evidence.iter().filter_map(|(key, series)| self.finding(key, series));
+        let all = self
+            .evidence
+            .iter()
+            .filter_map(|(key, series)| self.finding(key, series));
         let mut all = Vec::from_iter(all);
 
         // A failed handshake says more than a closed connection.
-        let is_vague = |kind| !matches!(kind, FailureKind::Handshake | FailureKind::CertificateExpired);
+        let is_vague = |kind| {
+            !matches!(
+                kind,
+                FailureKind::Handshake | FailureKind::CertificateExpired
+            )
+        };
         all.sort_by_key(|one| (!one.is_confirmed, one.source, is_vague(one.failure.kind)));
         all
     }
@@ -67,7 +76,10 @@ impl Judge<'_> {
         };
         match source {
             _ if source.is_probe() => self.describe_probe(&name, &mut failure),
-            Source::NewError => failure.message = "it has logged errors ever since it started, and did not before".into(),
+            Source::NewError => {
+                failure.message =
+                    "it has logged errors ever since it started, and did not before".into()
+            }
             _ => {}
         }
         if source.rule().needs == Needs::Agreement && self.new_error(series).is_some() {
@@ -93,27 +105,36 @@ impl Judge<'_> {
     /// Returns whether a series counts.
     pub(crate) fn is_confirmed(&self, key: &Key, series: &Series) -> bool {
         let (source, subject) = key;
-        let is_repeated = self.is_examination && !source.is_provokable() && (source.is_probe() || source.is_check());
+        let is_repeated = self.is_examination
+            && !source.is_provokable()
+            && (source.is_probe() || source.is_check());
 
         // A proxy's status 503 is how maintenance is announced.
-        let may_be_maintenance = self.role.is_proxy && source.is_probe() && series.failure.status == Some(503);
-        let has_lasted = series.has_lasted(*source) && (!may_be_maintenance || series.length() >= PERSISTENCE + MOMENT);
+        let may_be_maintenance =
+            self.role.is_proxy && source.is_probe() && series.failure.status == Some(503);
+        let has_lasted = series.has_lasted(*source)
+            && (!may_be_maintenance || series.length() >= PERSISTENCE + MOMENT);
         if !has_lasted && !is_repeated {
             return false;
         }
 
         // An upstream sees all of its proxy's clients as one, so only the proxy's log shows whether a
         // single client provokes the failures.
-        let is_left_to_proxy = (*source, subject) == (Source::ErrorRate, &Subject::Whole(Channel::Log))
+        let is_left_to_proxy = (*source, subject)
+            == (Source::ErrorRate, &Subject::Whole(Channel::Log))
             && series.clients != Spread::Several
             && self.is_heard(Channel::Proxy);
-        let is_agreed = series.agreed_at.is_some_and(|at| series.latest.since(at) < PERSISTENCE);
+        let is_agreed = series
+            .agreed_at
+            .is_some_and(|at| series.latest.since(at) < PERSISTENCE);
         match (source.rule().needs, subject) {
             _ if is_left_to_proxy => false,
             (Needs::Impossible, _) => false,
             (Needs::WorkersStart, _) => self.is_workers(series),
             // The team's check outranks a deviation that Hale has to piece together.
-            (Needs::Agreement, _) | (_, Subject::Route(..)) => is_agreed && !self.passes_teams_check,
+            (Needs::Agreement, _) | (_, Subject::Route(..)) => {
+                is_agreed && !self.passes_teams_check
+            }
             (_, Subject::Whole(Channel::Proxy)) => is_agreed || *source == Source::Latency,
             _ => true,
         }
@@ -123,46 +144,59 @@ impl Judge<'_> {
     pub(crate) fn has_agreement(&self, (source, subject): &Key, series: &Series) -> bool {
         let shows = |wanted: fn(Source) -> bool, is_wanted: fn(Channel) -> bool| {
             let mut all = self.evidence.of(wanted);
-            all.any(|(subject, other)| subject.channel().is_some_and(is_wanted) && other.length() >= MOMENT)
+            all.any(|(subject, other)| {
+                subject.channel().is_some_and(is_wanted) && other.length() >= MOMENT
+            })
         };
 
         // A proxy also sends errors of its own, so its log alone never blames its upstream.
         let has_error = self.new_error(series).is_some();
         match (source, subject.channel()) {
+            // The probe itself may have provoked an error.
             (Source::ChangedAnswer, _) => {
-                let smaller = self.evidence.of(|source| source == Source::SmallerReplies);
-                has_error || smaller.into_iter().any(|(_, other)| other.has_lasted(Source::SmallerReplies))
+                let mut smaller = self.evidence.of(|source| source == Source::SmallerReplies);
+                smaller.any(|(_, other)| other.has_lasted(Source::SmallerReplies))
             }
-            (Source::SmallerReplies, Some(Channel::Port(_))) => has_error && !self.is_heard(Channel::Log),
+            (Source::SmallerReplies, Some(Channel::Port(_))) => {
+                has_error && !self.is_heard(Channel::Log)
+            }
             (Source::SmallerReplies, _) => has_error,
             (_, Some(Channel::Proxy)) => {
                 let is_failure = |source| matches!(source, Source::ErrorRate | Source::Failures);
                 has_error || shows(is_failure, |channel| channel == Channel::Log)
             }
-            _ => has_error || follows(series, self.changed_at),
+            _ => has_error || follows(series, self.changed_at, PERSISTENCE),
         }
     }
 
     /// Returns the most telling error that began with a series, and keeps coming.
     fn new_error(&self, series: &Series) -> Option<&Series> {
         self.new_errors().find(|error| {
-            let (earlier, later) = (series.since.since(error.since), error.since.since(series.since));
+            let (earlier, later) = (
+                series.since.since(error.since),
+                error.since.since(series.since),
+            );
             earlier < COINCIDENCE && later < PERSISTENCE
         })
     }
 
     pub(crate) fn new_errors(&self) -> impl Iterator<Item = &Series> {
         let all = self.evidence.of(|source| source == Source::NewError);
-        all.map(|(_, series)| series).filter(|error| error.count >= Source::NewError.rule().count)
+        all.map(|(_, series)| series)
+            .filter(|error| error.count >= Source::NewError.rule().count)
     }
 
     /// Returns whether an error is all that a worker can show of a bad start.
     fn is_workers(&self, error: &Series) -> bool {
-        self.role.is_worker && follows(error, self.started_at)
+        self.role.is_worker && follows(error, self.started_at, MOMENT)
     }
 
     pub(crate) fn is_heard(&self, channel: Channel) -> bool {
-        let heard_at = self.replies.flows.get(&channel).and_then(|flow| flow.heard_at);
+        let heard_at = self
+            .replies
+            .flows
+            .get(&channel)
+            .and_then(|flow| flow.heard_at);
         heard_at.is_some_and(|at| self.now.since(at) < PERSISTENCE)
     }
 
@@ -175,13 +209,19 @@ impl Judge<'_> {
     /// shows what `has_status`, and only connections show which port works.
     pub(crate) fn served_at(&self, port: Option<u16>, has_status: bool) -> Option<Timestamp> {
         let of = |channel: Channel| {
-            let mut series = self.evidence.iter().filter(|(key, _)| key.1.channel() == Some(channel));
+            let mut series = self
+                .evidence
+                .iter()
+                .filter(|(key, _)| key.1.channel() == Some(channel));
             let is_troubled = series.any(|((source, subject), series)| match (channel, subject) {
                 (Channel::Port(_), _) => series.length() >= MOMENT,
-                (_, subject) => *source != Source::SmallerReplies && matches!(subject, Subject::Whole(_)),
+                (_, subject) => {
+                    *source != Source::SmallerReplies && matches!(subject, Subject::Whole(_))
+                }
             });
             let served_at = self.replies.flows.get(&channel)?.served_at?;
-            let is_current = self.now.since(served_at) < MOMENT && Some(served_at) > self.started_at;
+            let is_current =
+                self.now.since(served_at) < MOMENT && Some(served_at) > self.started_at;
             (is_current && !is_troubled).then_some(served_at)
         };
 
@@ -198,7 +238,8 @@ impl Judge<'_> {
 
     fn tcp_ports(&self) -> impl Iterator<Item = u16> {
         let open = self.listeners.open.iter();
-        open.filter(|one| matches!(one, Endpoint::Tcp(_))).map(|one| one.port())
+        open.filter(|one| matches!(one, Endpoint::Tcp(_)))
+            .map(|one| one.port())
     }
 
     /// Names the probe, and gives its failure the kind that leads to no restart if a restart would
@@ -211,9 +252,11 @@ impl Judge<'_> {
             let mut probes = self.evidence.of(Source::is_probe);
             probes.any(|(_, probe)| probe.port == Some(port))
         };
-        let fails_everywhere = !self.passes_a_probe && (self.role.port.is_some_and(fails) || self.tcp_ports().all(fails));
+        let fails_everywhere = !self.passes_a_probe
+            && (self.role.port.is_some_and(fails) || self.tcp_ports().all(fails));
         // After a timeout, the service's traffic is measured again before any restart.
-        let serves_others = self.served_percent > Some(MIN_SERVED_PERCENT) && failure.kind != Timeout;
+        let serves_others =
+            self.served_percent > Some(MIN_SERVED_PERCENT) && failure.kind != Timeout;
 
         let keeps_kind = self.role.is_proxy && failure.status.is_some()
             || matches!(failure.kind, CertificateExpired | PortTaken | Rejected);
@@ -224,7 +267,12 @@ impl Judge<'_> {
     }
 
     fn is_total(&self, (source, subject): &Key, series: &Series, failure: &Failure) -> bool {
-        let served_at = self.replies.flows.values().filter_map(|flow| flow.served_at).max();
+        let served_at = self
+            .replies
+            .flows
+            .values()
+            .filter_map(|flow| flow.served_at)
+            .max();
         let has_ceased = served_at.is_some_and(|at| self.now.since(at) >= PERSISTENCE);
         let is_whole = match failure.kind {
             // One client can provoke an error status, but not silence.
@@ -254,7 +302,7 @@ pub(crate) fn is_relayed(source: Source, failure: &Failure) -> bool {
         || failure.status >= Some(500)
 }
 
-/// Returns whether a series began right after an event. A poll may notice the event a little late.
-fn follows(series: &Series, event: Option<Timestamp>) -> bool {
-    event.is_some_and(|at| series.since.since(at) < COINCIDENCE && at.since(series.since) < MOMENT)
+/// Returns whether a series began right after an event, which may have been noticed `lag` too late.
+fn follows(series: &Series, event: Option<Timestamp>, lag: Duration) -> bool {
+    event.is_some_and(|at| series.since.since(at) < COINCIDENCE && at.since(series.since) < lag)
 }

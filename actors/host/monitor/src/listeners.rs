@@ -65,7 +65,9 @@ impl Listeners {
         // Only a listener that is new replaces a lost one. One without clients is remembered all the
         // same, so that it does not pass for new when it returns after a restart.
         self.known.retain(|endpoint, listener| {
-            let is_replaced = new.iter().any(|one| discriminant(one) == discriminant(endpoint));
+            let is_replaced = new
+                .iter()
+                .any(|one| discriminant(one) == discriminant(endpoint));
             let is_recent = now.since(listener.seen_at) < DISUSE_PERIOD;
             self.open.contains(endpoint) || listener.has_lasted() && !is_replaced && is_recent
         });

@@ -100,14 +100,21 @@ impl Monitor {
     }
 
     fn observe(&mut self, now: Timestamp, observation: Observation) -> Standing {
-        let Observation { source, subject: name, port, result, threshold } = observation;
+        let Observation {
+            source,
+            subject: name,
+            port,
+            result,
+            threshold,
+        } = observation;
         let subject = Subject::Named(name.clone());
 
         // One subject can fail in several ways, as when a check first warns, but in one at a time.
         let family = family(source);
         let is_bad = matches!(result, Seen::Bad(_));
         let others = family.iter().filter(|other| !is_bad || **other != source);
-        let ended = Vec::from_iter(others.filter_map(|other| self.evidence.end(*other, subject.clone())));
+        let ended =
+            Vec::from_iter(others.filter_map(|other| self.evidence.end(*other, subject.clone())));
 
         let failure = match result {
             Seen::Bad(failure) => failure,
@@ -144,10 +151,17 @@ impl Monitor {
         let is_confirmed = judge.is_confirmed(key, series);
 
         // Nothing is learned from a fault, unless someone may have meant it and it has stayed.
-        let is_in_fault = is_confirmed || self.is_down() || self.failed_at.is_some_and(|at| now.since(at) < MOMENT);
-        let delay = if is_in_fault { OUTAGE_NORM_DELAY } else { UNCONFIRMED_NORM_DELAY };
+        let is_in_fault = is_confirmed
+            || self.is_down()
+            || self.failed_at.is_some_and(|at| now.since(at) < MOMENT);
+        let delay = if is_in_fault {
+            OUTAGE_NORM_DELAY
+        } else {
+            UNCONFIRMED_NORM_DELAY
+        };
         let has_stayed = source.rule().may_be_meant && series.length() >= delay;
-        let shuts_out_only_probe = source.is_probe() && judge.has_served_since(series, series.since.plus(MOMENT));
+        let shuts_out_only_probe =
+            source.is_probe() && judge.has_served_since(series, series.since.plus(MOMENT));
 
         if has_stayed || shuts_out_only_probe {
             self.evidence.end(source, key.1.clone());
@@ -160,9 +174,18 @@ impl Monitor {
     }
 
     /// Takes the requests that a service has logged: this one, or its proxy.
-    pub(crate) fn take_requests(&mut self, now: Timestamp, (channel, logger): (Channel, &str), is_past: bool, all: &[Request]) {
+    pub(crate) fn take_requests(
+        &mut self,
+        now: Timestamp,
+        (channel, logger): (Channel, &str),
+        is_past: bool,
+        all: &[Request],
+    ) {
         let mut tally = Tally::default();
-        for reply in all.iter().map(|request| Reply::of_request(channel, request)) {
+        for reply in all
+            .iter()
+            .map(|request| Reply::of_request(channel, request))
+        {
             if is_past {
                 replies::learn(&reply, &mut self.usual, &mut tally);
             } else {
@@ -173,9 +196,14 @@ impl Monitor {
         if !is_past {
             let served = all.iter().filter(|request| request.status < 400).count();
             self.outcomes.retain(|(at, _)| now.since(*at) < MOMENT);
-            self.outcomes.push((now, [served, all.len()].map(|count| count as u32)));
+            self.outcomes
+                .push((now, [served, all.len()].map(|count| count as u32)));
         }
-        let is_failing = self.is_down() || self.evidence.get(Source::ErrorRate, Subject::Whole(channel)).is_some();
+        let is_failing = self.is_down()
+            || self
+                .evidence
+                .get(Source::ErrorRate, Subject::Whole(channel))
+                .is_some();
         self.traffic.count(logger, &tally, is_failing);
         self.loggers.insert(channel, logger.into());
     }
@@ -206,7 +234,9 @@ impl Monitor {
         let lost = self.listeners.update(now, open);
         let subject = |endpoint: &Endpoint| Subject::Named(endpoint.to_string());
         let subjects = Vec::from_iter(lost.iter().map(subject));
-        self.evidence.end_all(|(source, subject), _| *source == Source::Listener && !subjects.contains(subject));
+        self.evidence.end_all(|(source, subject), _| {
+            *source == Source::Listener && !subjects.contains(subject)
+        });
 
         // A restart would interrupt the clients of its other listeners.
         let kind = match open.is_empty() {
@@ -216,7 +246,8 @@ impl Monitor {
         for endpoint in lost {
             let key = (Source::Listener, subject(&endpoint));
             let message = format!("it no longer listens on {endpoint}");
-            self.evidence.add(now, key.clone(), Failure::new(kind, message));
+            self.evidence
+                .add(now, key.clone(), Failure::new(kind, message));
             if self.standing(now, &key) == Standing::Usual {
                 self.listeners.known.remove(&endpoint);
             }
@@ -233,7 +264,8 @@ impl Monitor {
                 habit.succeed(now);
             } else if seen.insert(wording) {
                 let key = (Source::NewError, Subject::Error(wording));
-                self.evidence.add(now, key, Failure::new(FailureKind::NewErrors, line));
+                self.evidence
+                    .add(now, key, Failure::new(FailureKind::NewErrors, line));
             }
         }
     }
@@ -242,27 +274,34 @@ impl Monitor {
     /// only a served client shows that a restart has helped.
     fn restart(&mut self, now: Timestamp) {
         (self.started_at, self.changed_at) = (Some(now), Some(now));
-        let is_workers_norm = self.role.is_worker && self.failed_at.is_none_or(|at| now.since(at) > PERSISTENCE);
-        self.evidence.end_all(|(source, subject), series| match (source, subject) {
-            // What a worker logged before its start does not come from that.
-            (Source::NewError, _) => !is_workers_norm || now.since(series.since) < MOMENT,
-            (Source::Start | Source::Deadlock | Source::Listener, _) | (_, Subject::Route(..)) => true,
-            _ => false,
-        });
+        let is_workers_norm =
+            self.role.is_worker && self.failed_at.is_none_or(|at| now.since(at) > PERSISTENCE);
+        self.evidence
+            .end_all(|(source, subject), series| match (source, subject) {
+                // What a worker logged before its start does not come from that.
+                (Source::NewError, _) => !is_workers_norm || now.since(series.since) < MOMENT,
+                (Source::Start | Source::Deadlock | Source::Listener, _)
+                | (_, Subject::Route(..)) => true,
+                _ => false,
+            });
         self.passes.retain(|(source, _), _| !source.is_probe());
     }
 
     /// Notes whether the service to which it forwards all requests fails.
     pub(crate) fn set_upstream_failing(&mut self, is_failing: bool) {
         if std::mem::replace(&mut self.is_upstream_failing, is_failing) {
-            self.evidence.end_all(|(source, _), series| source.is_inferred() && is_relayed(*source, &series.failure));
+            self.evidence.end_all(|(source, _), series| {
+                source.is_inferred() && is_relayed(*source, &series.failure)
+            });
             self.replies.excuse();
         }
     }
 
     /// Forgets what has happened to clients, because the runtime or a check accounts for it.
     fn excuse_clients(&mut self) {
-        self.evidence.end_all(|(source, _), _| source.is_inferred() && !source.is_probe() && *source != Source::Start);
+        self.evidence.end_all(|(source, _), _| {
+            source.is_inferred() && !source.is_probe() && *source != Source::Start
+        });
         self.replies.excuse();
     }
 
@@ -275,12 +314,18 @@ impl Monitor {
             let logger = self.loggers.get(&channel);
             logger.map_or(0.0, |logger| self.traffic.usual_share(logger))
         };
-        self.replies.judge_rates(now, usual_share, &mut self.evidence);
+        self.replies
+            .judge_rates(now, usual_share, &mut self.evidence);
 
         // Other evidence may stop with the clients, so its agreement is remembered.
         let judge = self.judge(now, &self.evidence);
-        let inferred = self.evidence.iter().filter(|((source, _), _)| source.is_inferred());
-        let inferred = Vec::from_iter(inferred.map(|(key, series)| (key.clone(), judge.has_agreement(key, series))));
+        let inferred = self
+            .evidence
+            .iter()
+            .filter(|((source, _), _)| source.is_inferred());
+        let inferred = Vec::from_iter(
+            inferred.map(|(key, series)| (key.clone(), judge.has_agreement(key, series))),
+        );
         for (key, has_agreement) in inferred {
             if let Some(series) = self.evidence.get_mut(&key).filter(|_| has_agreement) {
                 series.agreed_at = Some(now);
@@ -296,7 +341,10 @@ impl Monitor {
         }
 
         let findings = self.judge(now, &self.evidence).findings();
-        if findings.iter().any(|one| one.is_confirmed && one.source.is_inferred()) {
+        if findings
+            .iter()
+            .any(|one| one.is_confirmed && one.source.is_inferred())
+        {
             self.failed_at = Some(now);
         }
     }

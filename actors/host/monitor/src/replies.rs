@@ -106,8 +106,10 @@ impl Replies {
         for (channel, flow) in &mut self.flows {
             let max_errors = 0.05 + 2.0 * usual_share(*channel).min(0.2);
             let whole = |source| (source, Subject::Whole(*channel));
-            flow.errors.judge(now, whole(Source::ErrorRate), max_errors, evidence);
-            flow.delays.judge(now, whole(Source::Latency), 0.5, evidence);
+            flow.errors
+                .judge(now, whole(Source::ErrorRate), max_errors, evidence);
+            flow.delays
+                .judge(now, whole(Source::Latency), 0.5, evidence);
         }
     }
 }
@@ -132,12 +134,16 @@ impl Flow {
         self.errors.count(now, reply, is_error, is_singled_out);
         if reply.seconds.is_some() {
             let is_impatient = is_singled_out && reply.outcome == Outcome::Failed;
-            self.delays.count(now, reply, is_slow && !is_error, is_impatient);
+            self.delays
+                .count(now, reply, is_slow && !is_error, is_impatient);
         }
 
-        let is_altered = matches!(reply.status, Some(403 | 404)) || is_smaller && reply.is_stub(route);
+        let is_altered =
+            matches!(reply.status, Some(403 | 404)) || is_smaller && reply.is_stub(route);
         let provoker = Some(reply.client.into()).filter(|_| is_error && is_singled_out);
-        records.tally.record(is_error, provoker, is_altered, reply.seconds);
+        records
+            .tally
+            .record(is_error, provoker, is_altered, reply.seconds);
     }
 
     fn succeed(
@@ -207,7 +213,12 @@ fn fail(now: Timestamp, reply: &Reply, kind: Subject, records: &mut Records<'_>)
         Outcome::Refused => Source::Refusals,
         _ => Source::Failures,
     };
-    note(now, reply, (source, Subject::Whole(reply.channel)), records.evidence);
+    note(
+        now,
+        reply,
+        (source, Subject::Whole(reply.channel)),
+        records.evidence,
+    );
     note(now, reply, (source, kind), records.evidence);
 }
 

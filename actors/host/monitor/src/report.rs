@@ -87,22 +87,31 @@ impl Report {
 
     /// Returns whether its runtime or a health check has just reported a failure.
     pub fn is_down(&self) -> bool {
-        self.findings.iter().any(|one| one.source.explains_clients())
+        self.findings
+            .iter()
+            .any(|one| one.source.explains_clients())
     }
 
     /// Returns whether it fails or may, so that its state must not be taken for a good one.
     pub fn is_amiss(&self) -> bool {
-        self.findings.iter().any(|one| one.source != Source::Stopped)
+        self.findings
+            .iter()
+            .any(|one| one.source != Source::Stopped)
     }
 
     /// Returns whether it has clients, and has served none of them lately.
     pub fn has_ceased_to_serve(&self, now: Timestamp) -> bool {
-        self.served_at.is_some_and(|at| now.since(at) >= PERSISTENCE)
+        self.served_at
+            .is_some_and(|at| now.since(at) >= PERSISTENCE)
     }
 
     /// Returns whether it works. Only the clients after `since` count as served.
     pub fn verdict(&self, since: Timestamp) -> Verdict {
-        let Some(finding) = self.findings.iter().find(|one| one.source != Source::Warning) else {
+        let Some(finding) = self
+            .findings
+            .iter()
+            .find(|one| one.source != Source::Warning)
+        else {
             return match self.served_at > Some(since) {
                 true => Verdict::Serves,
                 false => Verdict::Works,

@@ -49,7 +49,7 @@ pub(crate) enum Needs {
     Nothing,
     /// Nothing for a whole port, and a change or a new error for one path.
     CauseForPath,
-    /// A new error, or for a probe's answer also smaller replies.
+    /// A new error, or for a probe's answer smaller replies.
     Agreement,
     /// The service is a worker, and the errors began with its start.
     WorkersStart,
@@ -141,24 +141,69 @@ mod tests {
     use hale_model::human::span;
 
     const DESCRIPTIONS: [(Source, &str); 18] = [
-        (Source::Runtime, "It has exited, loops or has failed to start."),
+        (
+            Source::Runtime,
+            "It has exited, loops or has failed to start.",
+        ),
         (Source::Url, "Your URL fails."),
-        (Source::Sensor, "Your check program or a database sensor fails."),
+        (
+            Source::Sensor,
+            "Your check program or a database sensor fails.",
+        ),
         (Source::Warning, "Your check program warns."),
-        (Source::Check, "Its main port, socket or PID file fails a check."),
-        (Source::Listener, "Another listener that has had clients is gone."),
-        (Source::Start, "It started before its address or its mount existed."),
-        (Source::Probe, "A probe times out, is dropped or gets an error."),
-        (Source::SuspectAnswer, "A probe finds an untrusted certificate, no more `STARTTLS`, a dead redirect or no front page of a site."),
-        (Source::ChangedAnswer, "A probe gets a status from 400, a blank page or a certificate for another name."),
-        (Source::Failures, "A request that worked for this client now gets no reply or a status from 500."),
+        (
+            Source::Check,
+            "Its main port, socket or PID file fails a check.",
+        ),
+        (
+            Source::Listener,
+            "Another listener that has had clients is gone.",
+        ),
+        (
+            Source::Start,
+            "It started before its address or its mount existed.",
+        ),
+        (
+            Source::Probe,
+            "A probe times out, is dropped or gets an error.",
+        ),
+        (
+            Source::SuspectAnswer,
+            "A probe finds an untrusted certificate, no more `STARTTLS`, a dead redirect or no front page of a site.",
+        ),
+        (
+            Source::ChangedAnswer,
+            "A probe gets a status from 400, a blank page or a certificate for another name.",
+        ),
+        (
+            Source::Failures,
+            "A request that worked for this client now gets no reply or a status from 500.",
+        ),
         (Source::Refusals, "It now gets a status from 400."),
-        (Source::SmallerReplies, "It now gets status 401, or a third fewer bytes flow."),
-        (Source::ErrorRate, "5 % of the requests, plus twice the usual share, get a status from 500."),
-        (Source::Latency, "Half of the requests take over 1 s and 10 times as long as usual."),
-        (Source::Queue, "A worker's queue grows, and no job completes."),
-        (Source::Deadlock, "A worker leaves its input unread, and all its threads wait for a lock."),
-        (Source::NewError, "It logs an error that it did not log while it worked."),
+        (
+            Source::SmallerReplies,
+            "It now gets status 401, or a third fewer bytes flow.",
+        ),
+        (
+            Source::ErrorRate,
+            "5 % of the requests, plus twice the usual share, get a status from 500.",
+        ),
+        (
+            Source::Latency,
+            "Half of the requests take over 1 s and 10 times as long as usual.",
+        ),
+        (
+            Source::Queue,
+            "A worker's queue grows, and no job completes.",
+        ),
+        (
+            Source::Deadlock,
+            "A worker leaves its input unread, and all its threads wait for a lock.",
+        ),
+        (
+            Source::NewError,
+            "It logs an error that it did not log while it worked.",
+        ),
     ];
 
     fn row((source, description): (Source, &str)) -> String {
@@ -172,7 +217,7 @@ mod tests {
             Needs::Nothing if source.is_probe() => "unless clients are served there",
             Needs::Nothing => "yes",
             Needs::CauseForPath => "for a whole port; for one path, with a change or a new error",
-            Needs::Agreement if source.is_probe() => "with a new error or smaller replies",
+            Needs::Agreement if source.is_probe() => "with smaller replies",
             Needs::Agreement => "with a new error",
             Needs::WorkersStart => "only for a worker, if it began with a start",
             Needs::Impossible => "no",
@@ -186,7 +231,10 @@ mod tests {
     fn the_manual_prints_the_table() {
         const HEAD: &str = "| Observation | Counts | Pages | A client can cause it | Becomes the norm |\n\
                             | --- | --- | --- | --- | --- |\n";
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/sources/clients.md");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../docs/sources/clients.md"
+        );
         let page = std::fs::read_to_string(path).unwrap();
         let (before, rest) = page.split_once(HEAD).unwrap();
         let (_, after) = rest.split_once("\n\n").unwrap();

@@ -1,6 +1,6 @@
 //! One attempt of a health check. The sensor and `facts.health` share it, so they always agree.
 
-pub mod answers;
+pub(crate) mod answers;
 pub mod configured;
 mod fitness;
 #[cfg(any(test, fuzzing))]
@@ -16,6 +16,7 @@ mod response;
 
 pub use fitness::is_unfit;
 pub use fitness::{Unfit, cannot_work, restore_passed};
+pub use hale_monitor::{Failure, FailureKind};
 pub use http::MAX_SEARCHED_BYTES;
 pub use ownership::take_move;
 pub use passive::Server;
@@ -24,10 +25,7 @@ pub use response::status;
 use hale_host::belonging::{PidFile, PidFileError};
 use hale_host::http::{Access, Request};
 use hale_host::{Optional, linger, proc};
-use hale_model::ConfigDuration;
 use hale_model::products::Protocol;
-use serde::Serialize;
-use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -48,119 +46,6 @@ pub enum Probe {
     Unix(PathBuf),
     /// The process that a PID file names, and the service's unit if it has one.
     PidFile(PathBuf, Option<String>),
-}
-
-/// The ways in which a check fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the names are the documentation")]
-pub enum FailureKind {
-    Refused,
-    Reset,
-    Timeout,
-    NoRoute,
-    NoSocket,
-    HttpStatus,
-    NotHttp,
-    WrongBody,
-    CertificateExpired,
-    Rejected,
-    NoPidFile,
-    BadPidFile,
-    ProcessGone,
-    ProcessZombie,
-    ProcessStopped,
-    PortTaken,
-    Moved,
-    RequestsFail,
-    SomeRequestsFail,
-    RequestsSlow,
-    Deadlock,
-    NewErrors,
-    Stalled,
-    Handshake,
-    WrongAnswer,
-    Other,
-}
-
-impl FailureKind {
-    /// Returns its name in events and facts.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Refused => "refused",
-            Self::Reset => "reset",
-            Self::Timeout => "timeout",
-            Self::NoRoute => "no_route",
-            Self::NoSocket => "no_socket",
-            Self::HttpStatus => "http_status",
-            Self::NotHttp => "not_http",
-            Self::WrongBody => "wrong_body",
-            Self::CertificateExpired => "certificate_expired",
-            Self::Rejected => "rejected",
-            Self::NoPidFile => "no_pid_file",
-            Self::BadPidFile => "bad_pid_file",
-            Self::ProcessGone => "process_gone",
-            Self::ProcessZombie => "process_zombie",
-            Self::ProcessStopped => "process_stopped",
-            Self::Moved => "moved",
-            Self::PortTaken => "port_taken",
-            Self::RequestsFail => "requests_fail",
-            Self::SomeRequestsFail => "some_requests_fail",
-            Self::RequestsSlow => "requests_slow",
-            Self::Deadlock => "deadlock",
-            Self::NewErrors => "new_errors",
-            Self::Stalled => "stalled",
-            Self::Handshake => "handshake",
-            Self::WrongAnswer => "wrong_answer",
-            Self::Other => "other",
-        }
-    }
-}
-
-/// A failed attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
-    /// How it failed.
-    pub kind: FailureKind,
-    /// The text for events. Custom playbooks match it, so it must not change.
-    pub message: String,
-    /// The unexpected HTTP status.
-    pub status: Option<u16>,
-    /// The server's rejection, or the body of its HTTP response if that was requested.
-    pub response: Option<String>,
-}
-
-impl Failure {
-    /// Creates a failure without a status or a response.
-    pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self {
-            kind,
-            message: message.into(),
-            status: None,
-            response: None,
-        }
-    }
-
-    fn timeout(limit: Duration) -> Self {
-        let message = format!("no answer within {}", ConfigDuration(limit));
-        Self::new(FailureKind::Timeout, message)
-    }
-}
-
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
-        use io::ErrorKind as Io;
-        match error.kind() {
-            Io::ConnectionRefused => Self::new(FailureKind::Refused, "connection refused"),
-            Io::ConnectionReset => Self::new(FailureKind::Reset, "connection reset"),
-            Io::NotFound => Self::new(FailureKind::NoSocket, "there is no such socket"),
-            Io::HostUnreachable | Io::NetworkUnreachable => {
-                Self::new(FailureKind::NoRoute, error.to_string())
-            }
-            Io::TimedOut => Self::new(FailureKind::Timeout, error.to_string()),
-            _ => Self::new(FailureKind::Other, error.to_string()),
-        }
-    }
 }
 
 /// The options of an attempt.
@@ -228,7 +113,7 @@ impl Probe {
                 }
                 Self::Tcp(address, None) => port::check(address).await,
                 Self::Tcp(address, Some(protocol)) => handshake::check(address, *protocol).await,
-                Self::Passive(server) => passive::check(server, attempt).await,
+                Self::Passive(server) => passive::check(server).await,
                 Self::Program(program) => Box::pin(program::check(program)).await,
                 Self::Unix(path) => Ok(hale_host::path::connect(path).await.map(drop)?),
                 Self::PidFile(path, unit) => {
@@ -289,29 +174,27 @@ fn silence(endpoint: Option<(String, u16)>, attempt: Attempt) -> Failure {
     }
 }
 
-impl From<PidFileError> for Failure {
-    fn from(error: PidFileError) -> Self {
-        let bad = |message: String| Self::new(FailureKind::BadPidFile, message);
-        match error {
-            PidFileError::Missing(_) => {
-                Self::new(FailureKind::NoPidFile, "its pid file is not there")
-            }
-            PidFileError::Unreadable(_, e) => bad(format!("its pid file can't be read: {e}")),
-            PidFileError::Malformed(_) => bad("its pid file holds no process id".into()),
-            PidFileError::Foreign { .. } => bad(format!("its pid file {error}")),
+fn of_pid_file(error: PidFileError) -> Failure {
+    let bad = |message: String| Failure::new(FailureKind::BadPidFile, message);
+    match error {
+        PidFileError::Missing(_) => {
+            Failure::new(FailureKind::NoPidFile, "its pid file is not there")
         }
+        PidFileError::Unreadable(_, e) => bad(format!("its pid file can't be read: {e}")),
+        PidFileError::Malformed(_) => bad("its pid file holds no process id".into()),
+        PidFileError::Foreign { .. } => bad(format!("its pid file {error}")),
     }
 }
 
 fn check_process(pid_file: &Path, unit: Option<&str>) -> Result<(), Failure> {
     use FailureKind as Kind;
-    let file = PidFile::read(pid_file)?;
+    let file = PidFile::read(pid_file).map_err(of_pid_file)?;
     let belongs = file.check(file.pid(), unit);
     let process = proc::of(file.pid()).stat().optional();
     let process = process.map_err(|e| Failure::new(Kind::Other, e))?;
     let (kind, message) = match (process.map(|p| p.state), belongs) {
         (None, _) => (Kind::ProcessGone, "its process is gone"),
-        (_, Err(foreign)) => return Err(foreign.into()),
+        (_, Err(foreign)) => return Err(of_pid_file(foreign)),
         (Some('Z' | 'X' | 'x'), _) => (Kind::ProcessZombie, "its process is a zombie"),
         (Some('T' | 't'), _) => (Kind::ProcessStopped, "its process is stopped"),
         _ => return Ok(()),

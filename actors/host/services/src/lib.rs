@@ -6,9 +6,15 @@
 //! | --- | --- |
 //! | `fuzz` | entry points for the fuzz targets |
 //! | `served` | what a service's logs, connections and queues show about its clients |
+//! | `monitoring` | the handle through which a node's sensors and facts reach its services |
 //! | `health` | health checks and probes |
+//! | `feed` | passes observations to the monitors, and records them |
 
+mod feed;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod health;
+mod monitoring;
 pub mod served;
+
+pub use monitoring::{Coverage, Lines, Monitoring, Service};

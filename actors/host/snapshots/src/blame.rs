@@ -57,6 +57,8 @@ pub struct Fault {
     pub pids: Vec<i32>,
     /// Whether it responds in a way that a working service could, or passes another check.
     pub may_serve: bool,
+    /// The percentage of its latest requests that were served, if an access log shows any.
+    pub served_percent: Option<u8>,
     /// Whether only such failures were measured as a client can cause.
     pub is_provokable: bool,
     /// Whether it listens on other addresses than it did.

@@ -148,9 +148,8 @@ pub(super) async fn inspect(name: &str) -> Result<Container, ReadError> {
 async fn is_awaited(member: &Member) -> Result<bool, ReadError> {
     let filter =
         serde_json::json!({"label": [format!("com.docker.compose.project={}", member.project())]});
-    let filter = String::from_iter(url::form_urlencoded::byte_serialize(
-        filter.to_string().as_bytes(),
-    ));
+    let filter = filter.to_string();
+    let filter = percent_encoding::utf8_percent_encode(&filter, percent_encoding::NON_ALPHANUMERIC);
     let listed = json(&get(&format!("/containers/json?all=1&filters={filter}")).await?)?;
     let mut listed = listed.as_array().into_iter().flatten();
     Ok(listed.any(|other| member.is_awaited_by(&other["Labels"])))

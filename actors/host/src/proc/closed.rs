@@ -24,8 +24,6 @@ const LAST_DATA_SENT: usize = 44;
 const LAST_DATA_RECEIVED: usize = 52;
 const BYTES_ACKED: usize = 120;
 const BYTES_RECEIVED: usize = 128;
-const DATA_SEGMENTS_IN: usize = 152;
-const DATA_SEGMENTS_OUT: usize = 156;
 const BYTES_SENT: usize = 200;
 
 /// One end of a connection that no longer exists.
@@ -54,8 +52,6 @@ pub struct Totals {
     pub sent_ago: Duration,
     /// The time since it last received data.
     pub received_ago: Duration,
-    /// The data segments of the side that has sent fewer, or 0 before Linux 4.6.
-    pub turns: u32,
 }
 
 /// A subscription to the connections that close in this network namespace.
@@ -123,7 +119,6 @@ pub(super) fn parse_totals(message: &[u8]) -> Option<Totals> {
     let info = tcp_info(message.get(ATTRIBUTES..)?)?;
     let counter = |at| field(info, at).map(u64::from_ne_bytes);
     let age = |at| field(info, at).map(|ms| Duration::from_millis(u32::from_ne_bytes(ms).into()));
-    let segments = |at| field(info, at).map_or(0, u32::from_ne_bytes);
     Some(Totals {
         local,
         peer,
@@ -131,7 +126,6 @@ pub(super) fn parse_totals(message: &[u8]) -> Option<Totals> {
         bytes_received: counter(BYTES_RECEIVED)?,
         sent_ago: age(LAST_DATA_SENT)?,
         received_ago: age(LAST_DATA_RECEIVED)?,
-        turns: segments(DATA_SEGMENTS_IN).min(segments(DATA_SEGMENTS_OUT)),
     })
 }
 
@@ -169,27 +163,5 @@ mod tests {
         assert_eq!((closed.bytes_sent, closed.bytes_acked), (50, 51));
         assert!(closed.peer.starts_with("127.0.0.1:"));
         assert_eq!(parse(&[0; 200]), None);
-    }
-
-    #[test]
-    fn a_turn_is_a_message_with_its_reply() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        let subscription = Subscription::open().unwrap();
-        // Other programs can overflow the buffer, so this repeats the exchange.
-        let totals = (0..10_000).find_map(|_| {
-            let mut client = TcpStream::connect(address).unwrap();
-            let mut server = listener.accept().unwrap().0;
-            for _ in 0..4 {
-                client.write_all(b"?").unwrap();
-                server.read_exact(&mut [0]).unwrap();
-                server.write_all(b"!").unwrap();
-                client.read_exact(&mut [0]).unwrap();
-            }
-            drop((server, client));
-            let mut all = subscription.drain_totals(MAX_MESSAGES).0.into_iter();
-            all.find(|totals| totals.local == address)
-        });
-        assert_eq!(totals.unwrap().turns, 4);
     }
 }

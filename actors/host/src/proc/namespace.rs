@@ -3,6 +3,8 @@
 use super::{View, file};
 use crate::ReadError;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 
@@ -28,6 +30,15 @@ impl Network {
     /// Returns whether it is that of this process.
     pub fn is_own(self) -> bool {
         self.id == 0
+    }
+
+    /// Returns the addresses of its UDP sockets that receive from any sender, by inode.
+    pub fn unconnected_udp(self) -> Result<HashMap<u64, SocketAddr>, ReadError> {
+        super::net::unconnected_udp_of(if self.is_own() {
+            super::own()
+        } else {
+            super::of(self.pid)
+        })
     }
 
     /// Runs `read` in the namespace, on a thread that then ends. A socket that it opens stays there.

@@ -83,14 +83,11 @@ pub fn open_ports_of(process: ProcessDir) -> Result<Vec<(bool, u16)>, ReadError>
     let tcp = tcp_of(process)?.into_iter();
     let tcp = tcp.filter(|socket| socket.state == TcpState::Listen);
     let mut open = Vec::from_iter(tcp.map(|socket| (true, socket.local_address)));
-
-    for name in ["net/udp", "net/udp6"] {
-        let table = UdpNetEntries::from_file(process.path(name), procfs::current_system_info());
-        let table = table.map_err(|e| ReadError::procfs("the UDP sockets", e));
-        let rows = table.optional()?.into_iter().flat_map(|table| table.0);
-        let unconnected = rows.filter(|row| row.remote_address.port() == 0);
-        open.extend(unconnected.map(|row| (false, row.local_address)));
-    }
+    open.extend(
+        unconnected_udp_of(process)?
+            .into_values()
+            .map(|address| (false, address)),
+    );
 
     open.retain(|(_, address)| !address.ip().is_loopback());
     Ok(Vec::from_iter(
@@ -197,14 +194,19 @@ pub fn unconnected_udp_ports() -> Result<HashMap<u64, u16>, ReadError> {
 
 /// Returns the addresses of the same sockets.
 pub(crate) fn unconnected_udp() -> Result<HashMap<u64, SocketAddr>, ReadError> {
-    let failed = |e| ReadError::procfs("the UDP sockets", e);
-    let mut all = procfs::net::udp().map_err(failed)?;
-    all.extend(
-        procfs::net::udp6()
-            .map_err(failed)
-            .optional()?
-            .unwrap_or_default(),
-    );
+    unconnected_udp_of(super::own())
+}
+
+/// Returns the same for the network namespace of a process.
+pub(super) fn unconnected_udp_of(
+    process: ProcessDir,
+) -> Result<HashMap<u64, SocketAddr>, ReadError> {
+    let mut all = vec![];
+    for name in ["net/udp", "net/udp6"] {
+        let table = UdpNetEntries::from_file(process.path(name), procfs::current_system_info());
+        let table = table.map_err(|e| ReadError::procfs("the UDP sockets", e));
+        all.extend(table.optional()?.into_iter().flat_map(|table| table.0));
+    }
     all.retain(|socket| socket.remote_address.port() == 0);
     Ok(all.iter().map(|s| (s.inode, s.local_address)).collect())
 }

@@ -19,6 +19,8 @@ use crate::{snapshot, traces};
 use hale_model::{
     Batch, Event, EventKind, Sample, SeriesKey, SourceState, SourceStatus, Timestamp,
 };
+use hale_monitor::Input;
+use hale_services::Monitoring;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -40,7 +42,7 @@ const STALE_CYCLES: u64 = 5;
 pub(super) struct Collector {
     shared: Arc<Shared>,
     hand_on: super::Port<Batch, ()>,
-    quiet_cycle: super::Port<(Timestamp, Vec<Sample>), ()>,
+    monitoring: Monitoring,
     log_positions: Option<PathBuf>,
     interval: Duration,
     slots: Vec<Slot>,
@@ -173,7 +175,7 @@ impl Collector {
         let mut collector = Self {
             shared,
             hand_on: arguments.hand_on,
-            quiet_cycle: arguments.quiet_cycle,
+            monitoring: arguments.monitoring,
             log_positions: arguments.log_positions,
             interval: config.interval.0,
             slots: Vec::new(),
@@ -209,6 +211,7 @@ impl Collector {
             evidence: Arc::clone(&self.shared.evidence),
             wake: Arc::clone(&self.shared.wake),
             router: Router { hosts, services },
+            monitoring: self.monitoring.clone(),
             log_positions: self.log_positions.clone(),
         };
         for (source, spec) in specs {
@@ -351,7 +354,6 @@ impl Collector {
         let must_deliver = gathered.is_regular || !gathered.events.is_empty() || followed.is_some();
         if cycle == Cycle::Quick && !must_deliver {
             lock(&self.shared.stats).drops.merge(&gathered.drops);
-            (self.quiet_cycle)((at, gathered.samples)).await;
         } else {
             self.deliver(gathered, at).await;
         }
@@ -459,6 +461,13 @@ impl Collector {
             Some(_) => slot.status = vec![SourceStatus::working(slot.info.name, "")],
         }
         if let Some(mut found) = found {
+            found.observe_databases();
+            for (service, observation) in found.observations {
+                self.monitoring
+                    .take(service.as_str(), Input::Observed(observation));
+            }
+            self.monitoring.take_lines(found.lines);
+
             // Jobs wait for the next batch, because an extra cycle may not deliver one.
             self.jobs.extend(found.jobs);
             while self.jobs.len() > MAX_JOBS {

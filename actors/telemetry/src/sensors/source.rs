@@ -132,6 +132,7 @@ pub(crate) struct Context {
     pub(crate) evidence: Arc<Evidence>,
     pub(crate) wake: Arc<Notify>,
     pub(crate) router: Router,
+    pub(crate) monitoring: hale_services::Monitoring,
     pub(crate) log_positions: Option<PathBuf>,
 }
 

@@ -38,7 +38,10 @@ impl Source for Definition {
         let settings = services.zip(Some(config.redis.clone()));
         Spec::each(settings, |(services, redis), context| async move {
             let directory = context.log_positions.as_deref().and_then(Path::parent);
-            Ok(sensor::Clients::start(services, redis, directory).await)
+            Ok(
+                sensor::Clients::start(services, redis, context.monitoring.clone(), directory)
+                    .await,
+            )
         })
     }
 }

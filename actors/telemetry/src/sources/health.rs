@@ -30,8 +30,9 @@ impl Source for Definition {
         }
         let interval = config.interval.0.min(QUICK_INTERVAL);
         let settings = (!checks.is_empty()).then_some((checks, interval));
-        Spec::each(settings, |(checks, interval), _| async move {
-            sensor::Health::new(&checks, interval)
+        Spec::each(settings, |(checks, interval), context| async move {
+            let sensor = sensor::Health::new(&checks, interval)?;
+            Ok(sensor.reporting_to(context.monitoring))
         })
     }
 

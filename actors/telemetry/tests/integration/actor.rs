@@ -28,7 +28,7 @@ impl Node {
         let arguments = Arguments {
             config,
             hand_on,
-            quiet_cycle: port(|_| async {}),
+            monitoring: Default::default(),
             log_positions: None,
         };
         let (actor, _) = Actor::spawn(None, Telemetry, arguments).await.unwrap();
@@ -271,7 +271,7 @@ async fn an_invalid_configuration_is_refused_with_the_expected_value() {
     let arguments = Arguments {
         config,
         hand_on: port(|_| async {}),
-        quiet_cycle: port(|_| async {}),
+        monitoring: Default::default(),
         log_positions: None,
     };
     let refused = Actor::spawn(None, Telemetry, arguments)

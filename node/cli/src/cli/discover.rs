@@ -37,9 +37,17 @@ pub(super) async fn run(out: &Out) -> Exit {
     config.discover_upstreams(&hale_telemetry::discovery::running::running_units());
     config.watch_clients();
     let services = config.telemetry.clients.iter();
-    let settings = services.map(|service| service.settings.clone());
-    Box::pin(hale_services::health::answers::explore(settings.collect())).await;
-    let sources = Box::pin(hale_telemetry::sources::read_once(&config.telemetry)).await;
+    let targets = services.map(|service| hale_host::Target {
+        settings: service.settings.clone(),
+        ..Default::default()
+    });
+    let monitoring = hale_services::Monitoring::default();
+    Box::pin(monitoring.explore(targets.collect())).await;
+    let sources = Box::pin(hale_telemetry::sources::read_once(
+        &config.telemetry,
+        &monitoring,
+    ))
+    .await;
     let mut notes = discovery.skipped(&config);
     let failing = sources.iter().filter(|s| s.state == SourceState::Failing);
     notes.extend(failing.map(|s| {

@@ -6,7 +6,10 @@ use hale_decision::autonomy::{self, Level, Origin};
 use hale_executor::consent::{RESTART, Restart, TeamCheck, Terms};
 use hale_executor::guards::AutoRevert;
 use hale_model::{PlaybookName, ServiceName};
-use hale_support::now;
+use hale_monitor::Source;
+
+/// A check consents to a restart once it has failed this many times in a row.
+const MIN_FAILURES: u32 = 2;
 
 impl Context {
     /// Returns the terms for a service, with the latest results of its checks.
@@ -16,17 +19,18 @@ impl Context {
         service: Option<&ServiceName>,
     ) -> Terms {
         let mut terms = self.levels(|levels| levels.terms(playbook, service));
-        let outages = service.map(|name| self.checks.confirmed(name, now()));
+        let report = service.map(|name| self.report(name)).unwrap_or_default();
         for check in &mut terms.checks {
-            let metric = if check.is_program {
-                "check.state"
+            let source = if check.is_program {
+                Source::Sensor
             } else {
-                "health.up"
+                Source::Url
             };
-            check.is_failing = outages.iter().flatten().any(|series| {
-                let mut names = series.labels.get("check").into_iter();
-                series.metric.as_str() == metric && names.any(|name| *name == check.name)
-            });
+            let mut own = report
+                .findings
+                .iter()
+                .filter(|one| one.source == source && one.subject == check.name);
+            check.is_failing = own.any(|one| one.count >= MIN_FAILURES);
         }
         terms
     }

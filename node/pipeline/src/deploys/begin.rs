@@ -4,13 +4,12 @@ use super::book::{Before, Entry};
 use crate::Context;
 use hale_api::{BeginDeployRequest, Code, Problem, Reply};
 use hale_facts::facts::snapshots;
-use hale_facts::release::{self, Condition};
+use hale_facts::release;
 use hale_host::ReadError;
 use hale_model::access::Actor;
 use hale_model::change::{Part, State};
 use hale_model::deploy::{DEPLOY_SCHEMA, Deploy, DeployState};
 use hale_model::{Digest, ServiceName, human, redact};
-use hale_services::served::traffic;
 use hale_support::now;
 use std::time::{Duration, Instant};
 
@@ -86,7 +85,14 @@ impl Context {
             latency: ready.latency,
             traffic: local
                 .chain([service])
-                .map(|name| (name.clone(), traffic::usual(name.as_str())))
+                .map(|name| {
+                    (
+                        name.clone(),
+                        self.known_good
+                            .monitoring
+                            .traffic(name.as_str(), |own| own.usual()),
+                    )
+                })
                 .collect(),
             obstacle: ready
                 .failure
@@ -229,7 +235,7 @@ impl Context {
             latency: look.latency,
             ..Readiness::default()
         };
-        if let Condition::Silent(why) | Condition::Broken(why) = look.condition {
+        if let Some(why) = look.failure {
             ready.failure = Some(release::masked(&facts, &why).await);
         }
 

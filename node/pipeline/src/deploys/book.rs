@@ -6,7 +6,7 @@ use hale_model::access::Actor;
 use hale_model::deploy::{Deploy, DeployState};
 use hale_model::map::ServiceRef;
 use hale_model::sync::lock;
-use hale_services::served::traffic::Traffic;
+use hale_monitor::traffic::Traffic;
 use hale_snapshots::known_good::{Announced, Bar, Store};
 use hale_storage::data_dir::write_private;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,8 @@ use hale_model::deploy::{Deploy, DeployState};
 use hale_model::human::{many, span};
 use hale_model::ledger::{Answer, Command, EntryKind, Signed};
 use hale_model::{ServiceName, canonical};
-use hale_services::served::traffic::{self, MIN_REQUESTS, Tally};
+use hale_monitor::traffic::{MIN_REQUESTS, Tally};
+use hale_services::Monitoring;
 use hale_support::now;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,16 +34,16 @@ const MAX_CHANGES: usize = 20;
 type Tallies = BTreeMap<(ServiceName, String), [Tally; 2]>;
 
 impl Before {
-    pub(super) fn set_on_trial(&self, is_on_trial: bool) {
-        self.traffic
-            .keys()
-            .for_each(|name| traffic::set_on_trial(name.as_str(), is_on_trial));
+    pub(super) fn set_on_trial(&self, monitoring: &Monitoring, is_on_trial: bool) {
+        for name in self.traffic.keys() {
+            monitoring.traffic(name.as_str(), |own| own.set_on_trial(is_on_trial));
+        }
     }
 
-    fn tallies(&self) -> Tallies {
+    fn tallies(&self, monitoring: &Monitoring) -> Tallies {
         let mut all = Tallies::new();
         for (service, usual) in &self.traffic {
-            for (logger, tally) in traffic::on_trial(service.as_str()) {
+            for (logger, tally) in monitoring.traffic(service.as_str(), |own| own.on_trial()) {
                 let usual = usual.get(&logger).cloned().unwrap_or_default();
                 all.insert((service.clone(), logger), [usual, tally]);
             }
@@ -78,7 +79,7 @@ impl Context {
     async fn drive(&self, id: &str) -> Option<()> {
         let first = self.deploys.get(id)?;
         if first.deploy.state.is_open() {
-            first.before.set_on_trial(true);
+            first.before.set_on_trial(&self.known_good.monitoring, true);
             let abandoned = tokio::select! {
                 _ = Box::pin(self.advance(id)) => None,
                 why = self.abandonment(&first.deploy) => Some(why),
@@ -86,7 +87,9 @@ impl Context {
             abandoned
                 .into_iter()
                 .for_each(|why| self.expire_deploy(id, why));
-            first.before.set_on_trial(false);
+            first
+                .before
+                .set_on_trial(&self.known_good.monitoring, false);
         }
 
         // Repairs and pages resume at once, even if the ledger cannot take the result.
@@ -265,7 +268,7 @@ impl Context {
                 .collect();
         });
         let Some(mut why) = failure else {
-            let warnings = reservations(entry, &changes);
+            let warnings = reservations(entry, &self.known_good.monitoring, &changes);
             self.await_sensors(&entry.before).await;
             return self.move_deploy(id, DeployState::Works, |deploy| {
                 deploy.warnings.extend(warnings)
@@ -316,7 +319,7 @@ impl Context {
             let dependent = self.failing_dependent(&before.dependents).await;
             let finding = judge.take(began.elapsed(), look, dependent.map(|one| one.to_string()));
 
-            let tallies = before.tallies();
+            let tallies = before.tallies(&self.known_good.monitoring);
             let requests = tallies
                 .values()
                 .map(|[_, new]| new.total as u32)
@@ -341,7 +344,7 @@ impl Context {
             let progress = match (finding, worse) {
                 (Finding::Starting(why), _) => {
                     // Requests that fail during a restart say nothing about the release.
-                    before.set_on_trial(true);
+                    before.set_on_trial(&self.known_good.monitoring, true);
                     first_half.clear();
                     format!("starting: {}", release::masked(&facts, &why).await)
                 }
@@ -379,11 +382,11 @@ impl Context {
 }
 
 /// Says what the watch of a working release could not show.
-fn reservations(entry: &Entry, changes: &[Change]) -> Vec<String> {
+fn reservations(entry: &Entry, monitoring: &Monitoring, changes: &[Change]) -> Vec<String> {
     let mut all = vec![];
     let counts = entry
         .before
-        .tallies()
+        .tallies(monitoring)
         .into_values()
         .map(|pair| pair.map(|tally| tally.total as u32));
     let [old, new] = counts

@@ -1,6 +1,6 @@
 //! Decides from a series of looks whether a release works. No I/O.
 
-use hale_facts::release::{Condition, Look};
+use hale_facts::release::Look;
 use hale_model::human::span;
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ impl Judge {
 
     /// Takes a look, and the name of a dependent that fails.
     pub(super) fn take(&mut self, at: Duration, look: Look, dependent: Option<String>) -> Finding {
-        if look.condition == Condition::Up
+        if look.failure.is_none()
             && let Some(pid) = look.pid
             && self.pid.replace(pid).is_some_and(|old| old != pid)
         {
@@ -72,10 +72,10 @@ impl Judge {
             return Finding::Fails("it keeps restarting".into());
         }
 
-        match look.condition {
-            Condition::Up => self.take_up(at, look.latency, dependent),
-            Condition::Broken(why) if self.is_broken(at) => Finding::Fails(why),
-            Condition::Broken(why) | Condition::Silent(why) => {
+        match look.failure {
+            None => self.take_up(at, look.latency, dependent),
+            Some(why) if look.rules_out_start && self.is_broken(at) => Finding::Fails(why),
+            Some(why) => {
                 self.up
                     .take_if(|[first, last]| *last - *first < SETTLE_PERIOD);
                 match self.up {
@@ -142,11 +142,8 @@ mod tests {
             .chain(std::iter::repeat(looks.chars().last().unwrap()));
         for (second, sign) in (0..1000).step_by(2).zip(signs) {
             let look = Look {
-                condition: match sign {
-                    '.' => Condition::Silent(String::new()),
-                    'x' => Condition::Broken(String::new()),
-                    _ => Condition::Up,
-                },
+                failure: matches!(sign, '.' | 'x').then(String::new),
+                rules_out_start: sign == 'x',
                 pid: Some(sign.to_digit(10).unwrap_or(1) as i32),
                 latency: Duration::from_secs((sign == 's').into()),
                 restarts: 0,

@@ -4,7 +4,7 @@ use super::book::Entry;
 use super::course::POLL_INTERVAL;
 use crate::Context;
 use hale_executor::actor::{Manual, Message, Start};
-use hale_facts::release::{self, Condition};
+use hale_facts::release;
 use hale_model::change::{PACKAGE, pin_note};
 use hale_model::deploy::{Deploy, UNDO_PLAYBOOK};
 use hale_model::{IncidentId, Outcome, OutcomeStatus, PlaybookName, ServiceName};
@@ -89,8 +89,8 @@ impl Context {
         let is_up = Box::pin(release::look(&facts))
             .await
             .map_err(unreadable)?
-            .condition
-            == Condition::Up;
+            .failure
+            .is_none();
         let is_running = facts
             .service()
             .await

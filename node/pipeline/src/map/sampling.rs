@@ -76,8 +76,8 @@ impl Context {
                 .or_insert_with(|| self.edges_in_snapshot(name));
             edges.replace(Source::Declared, &depends_on(&config, name));
             if let Some(found) = sampled.get(at) {
-                let checks = self.checks.verdict(name);
-                if !checks.is_failing && (checks.passed_at.is_some() || !found.pids.is_empty()) {
+                let report = self.report(name);
+                if !report.is_amiss() && (report.passed_at.is_some() || !found.pids.is_empty()) {
                     edges.age(elapsed);
                 }
                 add(edges, found);

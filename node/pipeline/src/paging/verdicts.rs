@@ -69,14 +69,12 @@ impl Context {
         }
 
         let facts = self.known_good.facts(service).watching();
-        let sensor = self.checks.failing_sensor(service, now());
-        let reported = sensor.map(|(name, _)| Verdict::Fails(format!("{name} fails")));
-        Box::pin(hale_facts::verdict::of(
-            &facts,
-            now().since(since),
-            reported,
-        ))
-        .await
+        Box::pin(hale_facts::verdict::of(&facts, since)).await
+    }
+
+    /// Returns what a service's monitor knows. This sends no probe and starts no program.
+    pub(crate) fn report(&self, service: &ServiceName) -> hale_monitor::Report {
+        self.known_good.monitoring.report(service.as_str())
     }
 
     fn is_watched(&self, service: &ServiceName) -> bool {

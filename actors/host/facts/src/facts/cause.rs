@@ -40,7 +40,6 @@ use hale_host::{Optional, ReadError, Target, address, blocking, time, tool};
 use hale_model::cause::Restart;
 use hale_services::health::FailureKind;
 use hale_services::health::configured::Check;
-use hale_services::served;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -208,7 +207,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
     }
     state::describe(&mut cause, &evidence);
     if cause.evidence.is_none() && evidence.health.as_ref().is_some_and(|health| !health.is_up) {
-        let line = facts.target().text("name").and_then(served::telling_line);
+        let line = facts.report().new_error;
         cause.evidence = line.map(|line| excerpt(&line));
     }
     let line = telling::line(&cause, &evidence);
@@ -250,9 +249,9 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     // The guards report a snapshot that cannot be read.
     let snapshot = facts.known_good().ok().flatten();
     let mut lines = log?.all;
-    let telling_line = target.text("name").and_then(served::telling_line);
+    let report = facts.report();
     let is_failing = health.as_ref().is_some_and(|health| !health.is_up);
-    log::include(&mut lines, telling_line.filter(|_| is_failing), now);
+    log::include(&mut lines, report.new_error.filter(|_| is_failing), now);
     let container = super::container::in_place_of_unit(facts).await.cloned();
     let taken_port = match container.clone().filter(|own| own.has_failed_start) {
         Some(own) => blocking(move || containers::taken_port(&own)).await?,
@@ -274,7 +273,7 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         health,
         checked_at,
         is_remote,
-        answers_itself: target.text("name").is_some_and(served::answers_itself),
+        answers_itself: report.answers_itself,
         port: port.cloned(),
         owns_port: target.number("port").is_some()
             && port.is_some_and(|p| p.covers(target.text("host"))),

@@ -6,13 +6,13 @@ use hale_host::text::excerpt;
 use hale_host::time::timestamp;
 use hale_host::{ReadError, Target};
 use hale_model::Timestamp;
+use hale_monitor::{Observation, Report, Source};
 use hale_services::health::configured::Check;
-use hale_services::health::{Attempt, Failure, FailureKind, Probe, answers, is_unfit};
-use hale_services::served;
+use hale_services::health::{Attempt, Failure, FailureKind, Probe, is_unfit};
 use serde::Serialize;
 use std::time::{Duration, Instant, SystemTime};
 
-/// The kind of check that stands for a finding of [`hale_services::served`].
+/// The kind of check that stands for a failure that the monitor has inferred.
 pub(super) const CLIENTS: &str = "clients";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves time for the facts that build on this one.
@@ -57,11 +57,19 @@ pub struct Health {
     pub(super) was_cut_short: bool,
 }
 
-impl Health {
-    /// Describes how the check failed, if it did.
-    pub(crate) fn error_message(&self) -> Option<&str> {
-        self.error.as_ref().map(|error| error.message.as_str())
-    }
+/// Checks and probes the service now, and returns its monitor's report. `runtime` is what that has just said.
+pub(crate) async fn examine(
+    facts: &Facts,
+    runtime: Option<Observation>,
+) -> Result<Report, ReadError> {
+    let checked = facts
+        .health()
+        .await?
+        .filter(|health| health.check != CLIENTS);
+    let checked = checked
+        .map(|health| Observation::new(Source::Check, &health.address, health.error.clone()));
+    let fresh = runtime.into_iter().chain(checked).collect();
+    Ok(facts.resources.monitoring.examine(facts.name(), fresh))
 }
 
 /// Performs one check.
@@ -84,6 +92,13 @@ async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
     let result = match monitored {
         Some(_) => probe.monitor(attempt).await,
         None => probe.run(attempt).await.map(|()| None),
+    };
+    let result = match result {
+        Ok(None) => {
+            let site = facts.resources.monitoring.check_site(&probe, attempt);
+            Box::pin(site).await.map(|()| None)
+        }
+        other => other,
     };
     let (unfit, error) = (result.clone().ok().flatten(), result.err());
     let latency_ms = began.elapsed().as_millis() as u64;
@@ -119,22 +134,23 @@ pub fn addresses(target: &Target) -> std::collections::BTreeSet<String> {
 
 /// Returns the failure that the service's clients see, or its end. If `probes`, its addresses are
 /// probed now.
-async fn of_clients(target: &Target, probes: bool) -> Option<Health> {
-    let name = target.text("name")?;
+async fn of_clients(facts: &Facts, probes: bool) -> Option<Health> {
     let began_at = timestamp(SystemTime::now());
-    let probed = match probes {
-        true => Box::pin(answers::check(name)).await,
-        false => None,
+    let report = match probes {
+        true => Box::pin(facts.resources.monitoring.probe(facts.name())).await,
+        false => facts.report(),
     };
 
-    let error = served::failure_beside(name, probed);
+    let error = report
+        .fault_of_clients()
+        .map(|finding| finding.failure.clone());
     let body = error
         .as_ref()
         .filter(|error| error.kind == FailureKind::HttpStatus);
     let body = body
         .and_then(|error| error.response.as_deref())
         .map(excerpt);
-    (error.is_some() || served::has_recovered(name)).then(|| Health {
+    (error.is_some() || report.has_just_recovered).then(|| Health {
         check: CLIENTS,
         address: String::new(),
         is_up: error.is_none(),
@@ -185,7 +201,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Health> {
     let results = join_all(checks.iter().map(|check| run(check, facts))).await;
     let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
     let all_pass = results.iter().all(|health| health.is_up);
-    let clients = of_clients(facts.target(), all_pass).await;
+    let clients = of_clients(facts, all_pass).await;
     Ok(results
         .into_iter()
         .chain(clients)

@@ -1,6 +1,7 @@
 //! What all facts of a node share.
 
 use hale_host::Clients;
+use hale_services::Monitoring;
 use hale_snapshots::known_good::Store;
 
 /// The parts of a node that outlive one reading of facts.
@@ -10,4 +11,6 @@ pub struct Resources {
     pub clients: Clients,
     /// The snapshots of the services.
     pub known_good: Store,
+    /// The monitors of the services.
+    pub monitoring: Monitoring,
 }

@@ -13,7 +13,7 @@ use hale_host::unit::last_run::{self, STARTUP_PERIOD};
 use hale_host::{blocking, systemd};
 use hale_model::Digest;
 use hale_model::change::Part;
-use hale_services::served;
+use hale_services::Monitoring;
 use hale_snapshots::known_good::Snapshot;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -36,7 +36,7 @@ const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 #[derive(Debug, Default)]
 struct Inputs {
     /// The service whose checks count. Those of a crash loop pass and fail by turns.
-    checked: Option<String>,
+    checked: Option<(Monitoring, String)>,
     /// The units whose every start and end counts.
     units: Vec<String>,
     /// The units of which only a run counts that has outlasted its start.
@@ -148,7 +148,7 @@ impl Inputs {
             self.restless_units.extend(unit);
         } else {
             self.units.extend(unit);
-            self.checked = facts.target().text("name").map(str::to_owned);
+            self.checked = Some((facts.resources.monitoring.clone(), facts.name().into()));
         }
 
         // A dependency may be in a loop of its own.
@@ -229,8 +229,8 @@ impl Inputs {
         let mut readings = Readings::default();
 
         // The service and its dependencies.
-        let checked = self.checked.as_deref();
-        readings.add(checked.map(|name| (served::is_down(name), served::is_explained(name))));
+        let report = self.checked.as_ref().map(|(all, name)| all.report(name));
+        readings.add(report.map(|one| (one.is_down(), one.fault().is_some())));
         for unit in &self.units {
             readings.add(systemd::invocation(unit));
         }

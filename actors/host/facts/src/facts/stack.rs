@@ -7,8 +7,8 @@ use hale_host::{ReadError, boot, time};
 use hale_model::ServiceName;
 use hale_model::change::{Part, State};
 use hale_model::products::roles;
+use hale_monitor::Source;
 use hale_services::health::FailureKind;
-use hale_services::served;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -52,10 +52,15 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
     let opened_at = log::opened_at(facts.target());
     let lasted = opened_at.map(|at| time::timestamp(SystemTime::now()).since(at));
     let mut has_returned = facts.cause().await?.is_some_and(|cause| cause.has_given_up);
+    let report = |name: &ServiceName| facts.resources.monitoring.report(name.as_str());
+
+    // A check program says nothing about which clients fail.
+    let mut findings = super::health::examine(facts, None).await?.findings;
+    findings.retain(|one| one.is_confirmed && one.source != Source::Sensor);
     let mut stack = Stack {
         all_work: true,
         loses_nothing: Box::pin(loses_nothing(facts)).await?,
-        fails_all_clients: fails_all_clients(facts).await?,
+        fails_all_clients: findings.first().is_some_and(|one| one.is_total),
         ..Stack::default()
     };
 
@@ -66,7 +71,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
         .filter(|name| **name != own && !needs.contains(name))
     {
         let used = deepest_first(&graph, name);
-        let is_failing = served::is_down(name.as_str()) || served::failure(name.as_str()).is_some();
+        let is_failing = report(name).is_down() || report(name).fault_of_clients().is_some();
         let is_only_through_own =
             graph[name].iter().all(|one| !needs.contains(one)) && used.contains(&own);
         if !is_failing && !is_only_through_own {
@@ -90,7 +95,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
                 .age
                 .is_some_and(|age| age < lasted.unwrap_or_default() + DETECTION_DELAY);
 
-        let serves = served::recent(name.as_str()).is_some_and(|percent| percent > 0);
+        let serves = report(name).served_percent > Some(0);
         let is_free = !serves && !in_use.contains(name) && !roles::is_system_unit(name.as_str());
         if is_free && Box::pin(loses_nothing(&other)).await? {
             stack.restartable.push(name.to_string());
@@ -187,29 +192,6 @@ async fn loses_nothing(facts: &Facts) -> Result<bool, ReadError> {
     let changes = Box::pin(snapshots::differences(facts)).await?;
     let mut untried = changes.iter().filter(|change| change.state != State::Good);
     Ok(untried.all(|change| change.part == Part::Network))
-}
-
-async fn fails_all_clients(facts: &Facts) -> Result<bool, ReadError> {
-    use FailureKind::{CertificateExpired, NewErrors, RequestsSlow, SomeRequestsFail, Stalled};
-    let Some(health) = facts.health().await?.filter(|health| !health.is_up) else {
-        return Ok(false);
-    };
-    let name = facts.target().text("name").unwrap_or_default();
-
-    let is_partial = match health.failure {
-        Some(SomeRequestsFail) => !served::has_ceased(name),
-        // Only one port may fail. Its clients must have been served before, and none lately.
-        Some(FailureKind::WrongAnswer) if health.status.is_none() => {
-            !served::has_clients(name)
-                || served::has_served_within(name, served::CEASE_PERIOD) != Some(false)
-        }
-        failure => matches!(
-            failure,
-            Some(CertificateExpired | NewErrors | RequestsSlow | Stalled)
-        ),
-    };
-    let serves = served::recent(name).is_some_and(|percent| percent > 0);
-    Ok(!is_partial && !serves && health.status.is_none_or(|status| status >= 500))
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use super::Recorder;
 use crate::facts::{Facts, container};
 use hale_host::time::now;
 use hale_host::{ReadError, blocking, path, proc};
+use hale_monitor::{Input, Observation, Source};
 use hale_services::health::{Failure, FailureKind};
-use hale_services::served::{self, Lack};
 use hale_snapshots::capture::Capture;
 use hale_snapshots::known_good::Snapshot;
 use hale_snapshots::known_good::running::Running;
@@ -54,22 +54,19 @@ impl Recorder {
         let Some(main) = running.main().filter(|_| uptime < BOOT_PERIOD) else {
             return Ok(false);
         };
-        let report = |address, failure| {
-            served::set_lack(
-                self.service.as_str(),
-                Lack {
-                    process: main.clone(),
-                    address,
-                    failure,
-                },
-            )
+        let report = |failure| {
+            let lack = Observation::new(Source::Start, "", Some(failure));
+            facts
+                .resources
+                .monitoring
+                .take(facts.name(), Input::Observed(lack));
         };
 
         if let Some(own) = container::in_place_of_unit(facts).await {
             let (binds, pid) = (own.binds.clone(), main.pid);
             let hidden =
                 blocking(move || binds.iter().find_map(|bind| hidden_directory(pid, bind))).await?;
-            return Ok(hidden.map(|failure| report(None, failure)).is_some());
+            return Ok(hidden.map(report).is_some());
         }
 
         // An edit may have closed the port, and an address that the host lacks may belong to its standby now.
@@ -98,7 +95,7 @@ impl Recorder {
             let why = format!(
                 "it has not listened on {lost} since the reboot, and may have started before that address existed"
             );
-            report(Some(*lost), Failure::new(FailureKind::Other, why));
+            report(Failure::new(FailureKind::Other, why));
         }
         Ok(true)
     }

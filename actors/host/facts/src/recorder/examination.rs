@@ -32,7 +32,7 @@ struct Reading {
 
 impl Recorder {
     pub(super) async fn examine(&mut self, facts: &Facts) -> Result<Outcome, ReadError> {
-        let is_checked = self.verdict.passed_at.is_some();
+        let is_checked = self.report.passed_at.is_some();
         if !is_checked && facts.target().settings.contains_key("health_checks") {
             return Ok(Outcome::Idle);
         }
@@ -135,7 +135,7 @@ impl Recorder {
         let start = match running.main() {
             Some(main) => (Some(identity(main)) != old.process).then(|| start_of(main)),
             // Without a visible process or a unit, only a recovery suggests a start.
-            None => (running.started_at().or(self.verdict.recovered_at))
+            None => (running.started_at().or(self.report.recovered_at))
                 .or(is_first.then_some(self.created_at))
                 .filter(|at| at.since(old.started_at) > CLOCK_TOLERANCE),
         };
@@ -147,7 +147,7 @@ impl Recorder {
                 .reloaded_at()
                 .filter(|at| at.since(old.reloaded_at) > CLOCK_TOLERANCE),
             served: Some(now().minus(LIVE_TRIAL_PERIOD))
-                .filter(|at| Some(*at) > self.verdict.recovered_at),
+                .filter(|at| Some(*at) > self.report.recovered_at),
             worker_paths: paths.flatten().collect(),
             is_unit_stale: running.property("NeedDaemonReload") == "yes",
             ..Loads::default()
@@ -209,8 +209,8 @@ impl Recorder {
                     || running.property("TriggeredBy").contains(".socket")),
         };
         let is_deaf =
-            self.verdict.passed_at.is_none() && !old.listens.is_empty() && running.server.is_none();
-        !is_deaf && trial.is_passed(self.verdict, now())
+            self.report.passed_at.is_none() && !old.listens.is_empty() && running.server.is_none();
+        !is_deaf && trial.is_passed(&self.report, now())
     }
 
     async fn commit(
@@ -238,7 +238,7 @@ impl Recorder {
                 .await;
             let habits = &mut capture.scan.state.habits;
             habits.start_ms = Some(self.start_ms(&old, started_at));
-            if self.verdict.recovered_at > Some(started_at) {
+            if self.report.recovered_at > Some(started_at) {
                 habits.longest_start_ms = habits.longest_start_ms.max(habits.start_ms);
             }
         }
@@ -330,7 +330,7 @@ impl Recorder {
     /// Returns how long the start took, or an upper bound if this node did not see it.
     fn start_ms(&self, old: &Snapshot, started_at: Timestamp) -> u64 {
         let seen_at = self.probation.as_ref().map_or_else(now, |p| p.seen_at);
-        let recovered_at = self.verdict.recovered_at.filter(|at| *at > started_at);
+        let recovered_at = self.report.recovered_at.filter(|at| *at > started_at);
         let took = recovered_at
             .unwrap_or(seen_at)
             .since(started_at)

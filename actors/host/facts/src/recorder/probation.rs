@@ -1,7 +1,7 @@
 //! How long a service must work before its state is good. No I/O.
 
-use super::Verdict;
 use hale_model::Timestamp;
+use hale_monitor::Report;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,17 +26,17 @@ pub(super) struct Trial {
 }
 
 impl Trial {
-    pub(super) fn is_passed(self, verdict: Verdict, now: Timestamp) -> bool {
-        let seconds = match (self.has_changes, self.follows_crash, verdict.passed_at) {
+    pub(super) fn is_passed(self, report: &Report, now: Timestamp) -> bool {
+        let seconds = match (self.has_changes, self.follows_crash, report.passed_at) {
             (false, false, _) => 2,
             (false, true, _) => 7,
             (true, false, Some(_)) => 5,
             (true, false, None) => 10,
             (true, true, _) => 30,
         };
-        let since = self.began_at.max(verdict.recovered_at.unwrap_or_default());
-        !verdict.is_failing
-            && verdict.passed_at.is_none_or(|at| at >= self.began_at)
+        let since = self.began_at.max(report.recovered_at.unwrap_or_default());
+        !report.is_amiss()
+            && report.passed_at.is_none_or(|at| at >= self.began_at)
             && now.since(since) >= Duration::from_secs(seconds)
     }
 }
@@ -54,12 +54,12 @@ mod tests {
                 has_changes: true,
                 follows_crash,
             };
-            let verdict = Verdict {
-                is_failing: false,
+            let report = Report {
                 passed_at: passed.map(at),
                 recovered_at: recovered.map(at),
+                ..Report::default()
             };
-            trial.is_passed(verdict, at(now))
+            trial.is_passed(&report, at(now))
         };
         assert!(passes(false, Some(104), None, 105));
         assert!(

@@ -1,12 +1,13 @@
 //! The recorder with a real process that has no unit.
 
-use super::{Recorder, Verdict};
+use super::Recorder;
 use crate::facts::snapshots::differences;
 use crate::facts::{Facts, Resources};
 use hale_host::Target;
 use hale_host::time::now;
 use hale_model::change::State;
 use hale_model::{ServiceName, Timestamp};
+use hale_monitor::Report;
 use hale_snapshots::known_good::{Snapshot, Store};
 use serde_json::json;
 use std::fs;
@@ -63,11 +64,11 @@ fn start(host: &Host) -> Child {
 async fn record_until(recorder: &mut Recorder, is_done: impl Fn() -> bool) {
     let record = async {
         while !is_done() {
-            let verdict = Verdict {
+            let report = Report {
                 passed_at: Some(now()),
-                ..Verdict::default()
+                ..Report::default()
             };
-            recorder.step(verdict).await;
+            recorder.step(report).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };

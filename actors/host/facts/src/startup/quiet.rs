@@ -5,10 +5,8 @@ use super::MAX_STARTUP_AGE;
 use hale_host::Properties;
 use hale_host::time::seconds_in;
 use hale_model::Timestamp;
-use hale_model::sync::lock;
+use hale_monitor::Report;
 use hale_snapshots::known_good::{Habits, Snapshot};
-use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// systemd's default, which also applies to a service without a unit.
@@ -17,17 +15,6 @@ const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(90);
 const START_FACTOR: u32 = 3;
 /// A check that began this soon after a start may have reached the previous process.
 const CHECK_MARGIN: Duration = Duration::from_secs(1);
-
-/// When the checks of each service last passed.
-static PASSES: Mutex<BTreeMap<String, Timestamp>> = Mutex::new(BTreeMap::new());
-
-/// Records when a service's checks last passed. `None` means that they have not since the node started.
-pub fn record_pass(service: &str, at: Option<Timestamp>) {
-    match at {
-        Some(at) => lock(&PASSES).insert(service.to_owned(), at),
-        None => lock(&PASSES).remove(service),
-    };
-}
 
 /// Returns the time that a start may take. `unit` is empty if the service has none.
 pub fn allowance(unit: &Properties, habits: Habits) -> Duration {
@@ -46,13 +33,13 @@ pub fn allowance(unit: &Properties, habits: Habits) -> Duration {
 
 /// Returns whether a service has worked before, but not since its processes started.
 pub(crate) fn awaits_first_pass(
-    service: &str,
+    report: &Report,
     snapshot: Option<&Snapshot>,
     started_at: Timestamp,
 ) -> bool {
     // The snapshot outlives a restart of the node.
     let is_recorded = snapshot.is_some_and(|s| s.started_at.plus(CHECK_MARGIN) > started_at);
-    let passed_at = lock(&PASSES).get(service).copied();
+    let passed_at = report.checks.and_then(|checks| checks.passed_at);
     let worked_at = passed_at.max(snapshot.map(|known| known.taken_at));
     !is_recorded && worked_at.is_some_and(|at| at < started_at.plus(CHECK_MARGIN))
 }
@@ -94,8 +81,15 @@ mod tests {
             ..Snapshot::default()
         };
         let awaits = |passed: Option<i64>, snapshot, start| {
-            record_pass("quiet-start", passed.map(at));
-            awaits_first_pass("quiet-start", snapshot, at(start))
+            let checks = hale_monitor::Checks {
+                failing_at: None,
+                passed_at: passed.map(at),
+            };
+            let report = Report {
+                checks: Some(checks),
+                ..Report::default()
+            };
+            awaits_first_pass(&report, snapshot, at(start))
         };
         assert!(awaits(Some(99), None, 100));
         assert!(!awaits(Some(103), Some(&snapshot), 100));

@@ -74,7 +74,9 @@ impl Monitor {
         });
 
         let findings = self.judge(now, &own).findings();
-        findings.iter().any(|one| !matches!(one.source, Source::Warning | Source::Stopped))
+        findings
+            .iter()
+            .any(|one| !matches!(one.source, Source::Warning | Source::Stopped))
     }
 
     /// Returns whether its own access log has had requests.
@@ -92,7 +94,10 @@ impl Monitor {
         };
         let is_teams = |source| matches!(source, Source::Url | Source::Sensor);
 
-        let recent = self.outcomes.iter().filter(|(at, _)| now.since(*at) < MOMENT);
+        let recent = self
+            .outcomes
+            .iter()
+            .filter(|(at, _)| now.since(*at) < MOMENT);
         let [served, all] = recent.fold([0, 0], |sum, (_, one)| [sum[0] + one[0], sum[1] + one[1]]);
         Judge {
             now,
@@ -103,7 +108,8 @@ impl Monitor {
             started_at: self.started_at,
             changed_at: self.changed_at,
             served_percent: (all > 0).then(|| (100 * served).div_ceil(all) as u8),
-            passes_teams_check: (passes(Source::Url) || passes(Source::Sensor)) && evidence.of(is_teams).next().is_none(),
+            passes_teams_check: (passes(Source::Url) || passes(Source::Sensor))
+                && evidence.of(is_teams).next().is_none(),
             passes_a_probe: passes(Source::Probe),
             is_upstream_failing: self.is_upstream_failing,
             is_examination: false,
@@ -139,7 +145,10 @@ impl Monitor {
     }
 
     fn passed_checks(&self) -> impl Iterator<Item = (&str, Timestamp)> {
-        let checks = self.passes.iter().filter(|((source, _), _)| source.is_check());
+        let checks = self
+            .passes
+            .iter()
+            .filter(|((source, _), _)| source.is_check());
         checks.map(|((_, name), at)| (name.as_str(), *at))
     }
 
@@ -156,9 +165,15 @@ impl Monitor {
             Some(newest) if failing.is_empty() => newest.since(*at) < PERSISTENCE,
             _ => failing.iter().any(|one| one.subject == *name),
         });
-        let fails_clients = findings.iter().any(|one| one.is_confirmed && one.source.is_inferred());
+        let fails_clients = findings
+            .iter()
+            .any(|one| one.is_confirmed && one.source.is_inferred());
         Some(Checks {
-            failing_at: failing.iter().map(|one| one.latest).max().or(fails_clients.then_some(now)),
+            failing_at: failing
+                .iter()
+                .map(|one| one.latest)
+                .max()
+                .or(fails_clients.then_some(now)),
             passed_at: counted.map(|(_, at)| at).min(),
         })
     }

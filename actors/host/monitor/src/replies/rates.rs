@@ -36,7 +36,13 @@ struct Slice {
 }
 
 impl Rate {
-    pub(super) fn count(&mut self, now: Timestamp, reply: &Reply, is_bad: bool, is_singled_out: bool) {
+    pub(super) fn count(
+        &mut self,
+        now: Timestamp,
+        reply: &Reply,
+        is_bad: bool,
+        is_singled_out: bool,
+    ) {
         let slice = &mut self.slice;
         slice.since.get_or_insert(now);
         slice.total += 1;
@@ -104,7 +110,8 @@ impl Slice {
     fn failure(&self, source: Source, share: f64) -> Failure {
         let percent = (100.0 * share).round();
         if source == Source::Latency {
-            let message = format!("{percent} % of its requests take over 10 times as long as usual");
+            let message =
+                format!("{percent} % of its requests take over 10 times as long as usual");
             return Failure::new(FailureKind::RequestsSlow, message);
         }
 

@@ -55,7 +55,9 @@ impl Reply {
         };
 
         // A part of a file, or word that it is unchanged, says nothing about its size.
-        let bytes = request.bytes.filter(|_| !matches!(request.status, 206 | 304));
+        let bytes = request
+            .bytes
+            .filter(|_| !matches!(request.status, 206 | 304));
         Self {
             channel,
             route: request.route,
@@ -77,12 +79,17 @@ impl Reply {
         let has_failed = connection.bytes[1] <= 1 || has_last_word && asked >= MIN_WAIT_SECONDS;
 
         let seconds = (asked - replied).max(0.0);
-        let is_request = connection.bytes[1] < MAX_TIMED_BYTES && seconds < PERSISTENCE.as_secs_f32();
+        let is_request =
+            connection.bytes[1] < MAX_TIMED_BYTES && seconds < PERSISTENCE.as_secs_f32();
         Self {
             channel: Channel::Port(connection.port),
             route: 0,
             client: connection.client,
-            outcome: if has_failed { Outcome::Failed } else { Outcome::Answered },
+            outcome: if has_failed {
+                Outcome::Failed
+            } else {
+                Outcome::Answered
+            },
             status: None,
             bytes: connection.bytes.map(|bytes| Some(bytes as f32)),
             seconds: (is_timed && is_request && !has_failed).then_some(seconds),
@@ -106,7 +113,8 @@ impl Reply {
         let sizes = self.bytes.into_iter().zip(own.bytes);
         let mut sizes = sizes.filter_map(|(bytes, usual)| bytes.zip(usual));
         own.is_established()
-            && sizes.any(|(bytes, usual)| usual >= MIN_COMPARED_BYTES && bytes < MIN_SIZE_SHARE * usual)
+            && sizes
+                .any(|(bytes, usual)| usual >= MIN_COMPARED_BYTES && bytes < MIN_SIZE_SHARE * usual)
     }
 
     /// Returns whether it is a short message in place of a page.

@@ -1,4 +1,6 @@
 //! The monitor's behavior, in recorded trials and in invented ones.
 
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
 mod replay;
 mod rules;

@@ -43,7 +43,10 @@ struct Score {
 impl Outage {
     fn includes(&self, at: Timestamp) -> bool {
         let began = self.fault.unwrap_or(self.from).min(self.from);
-        at.as_millis() >= began && self.until.is_none_or(|until| at.minus(MARGIN).as_millis() <= until)
+        at.as_millis() >= began
+            && self
+                .until
+                .is_none_or(|until| at.minus(MARGIN).as_millis() <= until)
     }
 }
 
@@ -53,7 +56,9 @@ fn directory() -> PathBuf {
 
 fn recordings() -> BTreeSet<PathBuf> {
     let list = |path: PathBuf| path.read_dir().unwrap().map(|entry| entry.unwrap().path());
-    list(directory().join("recordings")).flat_map(list).collect()
+    list(directory().join("recordings"))
+        .flat_map(list)
+        .collect()
 }
 
 /// Plays one recording. With `HALE_TRACE=CASE`, it prints each change of that case's findings.
@@ -75,14 +80,20 @@ fn replay(path: &Path) -> (String, Score) {
         let mut findings = monitors.report(now, &line.service).findings;
         findings.retain(|one| !matches!(one.source, Source::Stopped | Source::Transition));
         let state = Vec::from_iter(findings.iter().map(|one| (one.source, one.is_confirmed)));
-        let before = states.insert(line.service.clone(), state.clone()).unwrap_or_default();
+        let before = states
+            .insert(line.service.clone(), state.clone())
+            .unwrap_or_default();
         if is_traced && before != state {
             eprintln!("{now} {}: {findings:#?}", line.service);
         }
 
         let confirmed = Vec::from_iter(findings.iter().filter(|one| one.is_confirmed));
         let was_failing = before.iter().any(|(_, is_confirmed)| *is_confirmed);
-        match header.outages.iter().position(|outage| outage.includes(now)) {
+        match header
+            .outages
+            .iter()
+            .position(|outage| outage.includes(now))
+        {
             Some(at) => {
                 let delay = (line.at - header.outages[at].from).max(0) / 1000;
                 for finding in confirmed {
@@ -91,7 +102,9 @@ fn replay(path: &Path) -> (String, Score) {
             }
             None if was_failing => {}
             None => {
-                let text = |one: &&hale_monitor::Finding| format!("{}: {}", line.service, one.failure.message);
+                let text = |one: &&hale_monitor::Finding| {
+                    format!("{}: {}", line.service, one.failure.message)
+                };
                 score.false_pages.extend(confirmed.first().map(text));
             }
         }
@@ -104,7 +117,10 @@ fn the_recordings_get_their_saved_score_and_no_quiet_one_pages() {
     let mut table = "case\toutages\tmissed\tdelay\tfalse pages\tsources\n".to_owned();
     let mut false_pages = vec![];
     for (case, score) in recordings().iter().map(|path| replay(path)) {
-        let first = score.outages.iter().filter_map(|sources| sources.values().min());
+        let first = score
+            .outages
+            .iter()
+            .filter_map(|sources| sources.values().min());
         let delays = Vec::from_iter(first.map(i64::to_string));
         let sources = score.outages.iter().flat_map(BTreeMap::keys);
         let sources = Vec::from_iter(sources.map(|source| format!("{source:?}")));
@@ -115,9 +131,18 @@ fn the_recordings_get_their_saved_score_and_no_quiet_one_pages() {
 
         let (count, wrong) = (score.outages.len(), score.false_pages.len());
         let missed = count - delays.len();
-        writeln!(table, "{case}\t{count}\t{missed}\t{delay}\t{wrong}\t{sources}").unwrap();
+        writeln!(
+            table,
+            "{case}\t{count}\t{missed}\t{delay}\t{wrong}\t{sources}"
+        )
+        .unwrap();
         if case.starts_with("quiet/") {
-            false_pages.extend(score.false_pages.iter().map(|page| format!("{case}: {page}")));
+            false_pages.extend(
+                score
+                    .false_pages
+                    .iter()
+                    .map(|page| format!("{case}: {page}")),
+            );
         }
     }
 

@@ -3,8 +3,8 @@
 use hale_model::Timestamp;
 use hale_model::diagnosis::Verdict;
 use hale_monitor::{
-    Connection, Endpoint, Failure, FailureKind, Input, Monitors, Observation, Report, Request, Role,
-    Source, Standing,
+    Connection, Endpoint, Failure, FailureKind, Input, Monitors, Observation, Report, Request,
+    Role, Source, Standing,
 };
 
 /// A host that is polled every 2 s. `shop` may be the upstream of `proxy`.
@@ -47,10 +47,16 @@ impl Host {
         let mut first = None;
         for second in (0..seconds).step_by(2) {
             self.second += 2;
-            for input in of_shop(second).into_iter().chain([Input::Polled(self.role.clone())]) {
+            for input in of_shop(second)
+                .into_iter()
+                .chain([Input::Polled(self.role.clone())])
+            {
                 self.take(input);
             }
-            for input in of_proxy(second).into_iter().chain([Input::Polled(proxy.clone())]) {
+            for input in of_proxy(second)
+                .into_iter()
+                .chain([Input::Polled(proxy.clone())])
+            {
                 self.monitors.take(self.now(), "proxy", input);
             }
             first = first.or(self.report("shop").fault().map(|one| (second, one.source)));
@@ -106,7 +112,9 @@ fn in_use() -> Host {
 
 fn mail_in_use() -> Host {
     let mut host = Host::default();
-    host.run(60, |_| vec![connections(&[(1, [5000, 400]), (9, [60, 200])])]);
+    host.run(60, |_| {
+        vec![connections(&[(1, [5000, 400]), (9, [60, 200])])]
+    });
     host
 }
 
@@ -123,17 +131,32 @@ fn a_request_that_worked_for_a_client_must_fail_for_30_seconds() {
         let found = in_use().run(120, |_| vec![requests(&[(1, 1, status)])]);
         assert_eq!(found, expected, "{status}");
     }
-    assert_eq!(in_use().run(120, |_| vec![requests(&[(1, 1, 500)])]).unwrap().0, 30);
+    assert_eq!(
+        in_use()
+            .run(120, |_| vec![requests(&[(1, 1, 500)])])
+            .unwrap()
+            .0,
+        30
+    );
 
     let mut host = in_use();
-    let burst = |second| vec![requests(&vec![(1, 1, 404); if second == 0 { 50 } else { 0 }])];
+    let burst = |second| {
+        vec![requests(&vec![
+            (1, 1, 404);
+            if second == 0 { 50 } else { 0 }
+        ])]
+    };
     assert_eq!(host.run(120, burst), None, "one burst, and then the night");
 }
 
 #[test]
 fn a_scanner_shows_nothing_even_from_a_known_address() {
     for scan in [(7, 1, 404), (1, 99, 404), (1, 99, 500)] {
-        assert_eq!(in_use().run(600, |_| vec![requests(&[scan])]), None, "{scan:?}");
+        assert_eq!(
+            in_use().run(600, |_| vec![requests(&[scan])]),
+            None,
+            "{scan:?}"
+        );
     }
 }
 
@@ -145,7 +168,10 @@ fn one_path_needs_a_change_or_a_new_error_and_yields_to_the_teams_check() {
 
     let mut host = in_use();
     host.take(Input::Changed);
-    assert_eq!(host.run(120, |_| vec![lost()]), Some((30, Source::Refusals)));
+    assert_eq!(
+        host.run(120, |_| vec![lost()]),
+        Some((30, Source::Refusals))
+    );
 
     let passes = || observed(Source::Url, None);
     assert_eq!(in_use().run(120, |_| vec![lost(), error(), passes()]), None);
@@ -153,7 +179,9 @@ fn one_path_needs_a_change_or_a_new_error_and_yields_to_the_teams_check() {
 
 #[test]
 fn a_share_of_errors_counts_unless_one_client_provokes_them() {
-    let found = in_use().run(120, |_| vec![requests(&[(1, 1, 200), (1, 1, 200), (1, 2, 500)])]);
+    let found = in_use().run(120, |_| {
+        vec![requests(&[(1, 1, 200), (1, 1, 200), (1, 2, 500)])]
+    });
     assert_eq!(found.map(|(_, source)| source), Some(Source::ErrorRate));
 
     let provoked = |_| vec![requests(&[(1, 1, 200), (7, 1, 500)])];
@@ -177,7 +205,11 @@ fn a_refusal_becomes_the_norm_after_an_hour_and_a_server_error_never() {
     for (status, is_failing) in [(404, false), (500, true)] {
         let mut host = in_use();
         host.run(3700, |_| vec![requests(&[(1, 1, status)])]);
-        assert_eq!(host.report("shop").fault().is_some(), is_failing, "{status}");
+        assert_eq!(
+            host.report("shop").fault().is_some(),
+            is_failing,
+            "{status}"
+        );
     }
 }
 
@@ -190,7 +222,14 @@ fn smaller_exchanges_need_a_new_error_and_spammers_do_not_hide_them() {
 
     let night = |_| vec![connections(&[(9, [60, 200])]), error()];
     assert_eq!(mail_in_use().run(600, night), None);
-    let scan = |second| Vec::from_iter((second % 10 == 0).then(refused).into_iter().chain([error()]));
+    let scan = |second| {
+        Vec::from_iter(
+            (second % 10 == 0)
+                .then(refused)
+                .into_iter()
+                .chain([error()]),
+        )
+    };
     assert_eq!(mail_in_use().run(600, scan), None, "from the same address");
 }
 
@@ -199,19 +238,32 @@ fn an_error_that_came_while_it_worked_confirms_nothing() {
     let mut host = mail_in_use();
     host.run(400, |_| vec![connections(&[(1, [5000, 400])]), error()]);
     host.run(100, |_| vec![connections(&[(1, [5000, 400])])]);
-    assert_eq!(host.run(120, |_| vec![connections(&[(1, [80, 300])]), error()]), None);
+    assert_eq!(
+        host.run(120, |_| vec![connections(&[(1, [80, 300])]), error()]),
+        None
+    );
 }
 
 #[test]
 fn a_probe_that_fails_while_clients_are_served_is_learned_again() {
     let dropped = || observed(Source::Probe, Some(FailureKind::Reset));
     let mut host = mail_in_use();
-    assert!(host.monitors.get_mut("shop").is_serving(Timestamp::from_secs(1_000_060), Some(25), false));
+    assert!(host.monitors.get_mut("shop").is_serving(
+        Timestamp::from_secs(1_000_060),
+        Some(25),
+        false
+    ));
     host.take(dropped());
-    assert_eq!(host.run(14, |_| vec![connections(&[(1, [5000, 400])])]), None);
+    assert_eq!(
+        host.run(14, |_| vec![connections(&[(1, [5000, 400])])]),
+        None
+    );
     assert_eq!(host.take(dropped()), Standing::Usual);
 
-    assert_eq!(mail_in_use().run(60, |_| vec![dropped()]), Some((10, Source::Probe)));
+    assert_eq!(
+        mail_in_use().run(60, |_| vec![dropped()]),
+        Some((10, Source::Probe))
+    );
 }
 
 #[test]
@@ -234,7 +286,10 @@ fn a_proxys_errors_blame_its_upstream_only_with_evidence_from_there() {
         host.run_behind_proxy(60, |_| vec![requests(&[(1, 1, 200)])], |_| vec![]);
         let of_shop = |_| Vec::from_iter(has_error.then(error));
         host.run_behind_proxy(60, |_| vec![requests(&[(1, 1, 500)])], of_shop);
-        assert_eq!(["proxy", "shop"].map(|name| host.report(name).fault().is_some()), expected);
+        assert_eq!(
+            ["proxy", "shop"].map(|name| host.report(name).fault().is_some()),
+            expected
+        );
     }
 }
 
@@ -246,7 +301,11 @@ fn a_workers_errors_count_only_if_they_begin_with_its_start() {
         host.run(before, |_| vec![error()]);
         host.take(Input::Started);
         host.run(after, |_| vec![]);
-        assert_eq!(host.run(100, |_| vec![error()]).is_some(), fails, "{before} {after}");
+        assert_eq!(
+            host.run(100, |_| vec![error()]).is_some(),
+            fails,
+            "{before} {after}"
+        );
     }
 }
 
@@ -254,7 +313,10 @@ fn a_workers_errors_count_only_if_they_begin_with_its_start() {
 fn a_check_counts_the_second_time_and_ends_with_its_removal() {
     let mut host = Host::default();
     let refused = || observed(Source::Check, Some(FailureKind::Refused));
-    assert_eq!([refused(), refused()].map(|input| host.take(input)), [Standing::Suspected, Standing::Confirmed]);
+    assert_eq!(
+        [refused(), refused()].map(|input| host.take(input)),
+        [Standing::Suspected, Standing::Confirmed]
+    );
     assert!(host.report("shop").is_down());
 
     host.take(Input::Reconfigured);
@@ -278,9 +340,85 @@ fn a_check_has_not_passed_because_another_did() {
 fn an_examination_replaces_health_checks_but_not_programs() {
     let mut host = Host::default();
     host.take(observed(Source::Check, Some(FailureKind::Refused)));
-    let verdict = |host: &Host| host.monitors.examine(host.now(), "shop", vec![]).verdict(host.now());
+    let verdict = |host: &Host| {
+        host.monitors
+            .examine(host.now(), "shop", vec![])
+            .verdict(host.now())
+    };
     assert_eq!(verdict(&host), Verdict::Works);
 
     host.take(observed(Source::Sensor, Some(FailureKind::Other)));
     assert_eq!(verdict(&host), Verdict::Fails("no".into()));
+}
+
+/// Returns the kind of failure of a service with the ports 1 and 2, whose probes have these results.
+fn kind_after(
+    probes: &[(u16, Option<Failure>)],
+    role: Role,
+    log: &[(u32, u32, u16)],
+) -> FailureKind {
+    let mut host = Host::default();
+    host.take(Input::Polled(Role {
+        port: Some(1),
+        ..role
+    }));
+    host.take(Input::Listening(vec![Endpoint::Tcp(1), Endpoint::Tcp(2)]));
+    host.take(requests(log));
+    for (port, failure) in probes {
+        host.take(Input::Observed(Observation {
+            port: Some(*port),
+            ..Observation::new(Source::Probe, port.to_string(), failure.clone())
+        }));
+    }
+    host.monitors
+        .examine(host.now(), "shop", vec![])
+        .fault()
+        .unwrap()
+        .failure
+        .kind
+}
+
+#[test]
+fn a_hang_leads_to_a_restart_only_if_no_other_address_may_serve() {
+    use FailureKind::{Timeout, WrongAnswer};
+    for (probes, is_store, expected) in [
+        (&[(1, false), (2, false)][..], false, Timeout),
+        (&[(1, false)], false, Timeout),
+        (&[(1, false), (2, true)], false, WrongAnswer),
+        (&[(2, false)], false, WrongAnswer),
+        (&[(1, false), (2, false)], true, WrongAnswer),
+    ] {
+        let result =
+            |&(port, passes): &(u16, bool)| (port, (!passes).then(|| Failure::new(Timeout, "")));
+        let role = Role {
+            is_store,
+            ..Role::default()
+        };
+        assert_eq!(
+            kind_after(&Vec::from_iter(probes.iter().map(result)), role, &[]),
+            expected,
+            "{probes:?} {is_store}"
+        );
+    }
+}
+
+#[test]
+fn neither_a_maintenance_page_nor_a_dropped_probe_beside_served_clients_leads_to_a_restart() {
+    use FailureKind::{HttpStatus, Reset, WrongAnswer};
+    for (kind, status, log, expected) in [
+        (HttpStatus, Some(500), &[][..], HttpStatus),
+        (HttpStatus, Some(503), &[], WrongAnswer),
+        (Reset, None, &[], Reset),
+        (Reset, None, &[(1, 1, 200)], WrongAnswer),
+    ] {
+        let failure = Failure {
+            status,
+            ..Failure::new(kind, "it fails")
+        };
+        assert_eq!(
+            kind_after(&[(1, Some(failure))], Role::default(), log),
+            expected,
+            "{kind:?} {status:?}"
+        );
+    }
 }

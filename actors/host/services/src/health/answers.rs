@@ -1,8 +1,8 @@
 //! Probes each address of a service in its own protocol, and compares the answer with the one that
-//! it gave while it worked.
+//! it gave while it worked. The service's monitor judges the results.
 //!
-//! A failure counts as one of the check `SERVICE:clients`. A check with `learn` sends the probe of
-//! its own address, and reports it.
+//! An address whose clients are seen to be served is left alone. A check with `learn` sends the probe
+//! of its own address, and reports it.
 
 mod answer;
 mod names;
@@ -11,74 +11,62 @@ mod protocols;
 mod record;
 mod round;
 mod settings;
+mod site;
 mod store;
 mod survey;
 #[cfg(test)]
 mod tests;
-mod verdict;
 mod visit;
 
 #[cfg(any(test, fuzzing))]
-pub(super) use protocols::fuzz;
-pub use store::open;
+pub(crate) use protocols::fuzz;
+pub(crate) use store::Store;
 
-use super::{Attempt, Failure, Server};
-use crate::served::{self, Evidence};
-use futures_util::future::join_all;
-use hale_host::manager::Managed;
-use hale_host::{Target, blocking, proc};
+use crate::feed::Feed;
+use hale_host::Target;
+use hale_model::Timestamp;
 use hale_model::sync::lock;
-use ports::Approach;
-use protocols::{Address, Context, Protocol, Question};
-use record::{Record, Trouble, Urgency};
-use serde_json::{Map, Value};
+use hale_monitor::{Report, Role};
+use protocols::Address;
+use record::{Record, Urgency};
 use settings::Settings;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use survey::Survey;
 use tokio::task::JoinHandle;
-use visit::Visit;
 
-/// A service's results count for this long after it was last watched.
+/// A service is probed on request only for this long after it was last watched.
 const WATCH_TTL: Duration = Duration::from_secs(30);
 /// How long a diagnosis waits for a survey and the probes.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_millis(4500);
-/// The share of requests in percent above which a service still serves its clients.
-const MIN_SERVED_PERCENT: u8 = 50;
 
-static SERVICES: Mutex<BTreeMap<String, Service>> = Mutex::new(BTreeMap::new());
+/// The sender of one service's probes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Prober {
+    feed: Feed,
+    store: Arc<Store>,
+    state: Arc<Mutex<State>>,
+}
 
 #[derive(Debug, Default)]
-struct Service {
+struct State {
     target: Target,
     settings: Settings,
     records: BTreeMap<Address, Record>,
     survey: Option<Arc<Survey>>,
-    /// The main process, as its watch last saw it.
-    main: Option<i32>,
+    /// When the service last started or changed, as its monitor last said.
+    changed_at: Option<Timestamp>,
     watched_at: Option<Instant>,
     round: Option<JoinHandle<()>>,
     round_at: Option<Instant>,
-    /// Whether the local service to which it forwards all requests is failing.
-    is_upstream_failing: bool,
+    /// When a request was last sent or ended.
+    sent_at: Option<Instant>,
     /// Whether its proxy's probe fails, so that its own are due.
     is_suspected: bool,
 }
 
-/// The lock is held during `use_it`, which therefore must not call [`crate::served`].
-fn with_service<T>(name: &str, use_it: impl FnOnce(&mut Service) -> T) -> T {
-    use_it(lock(&SERVICES).entry(name.into()).or_default())
-}
-
-fn if_watched<T>(name: &str, use_it: impl FnOnce(&mut Service) -> Option<T>) -> Option<T> {
-    let mut services = lock(&SERVICES);
-    let service = services.get_mut(name)?;
-    service.watched_at.filter(|at| at.elapsed() < WATCH_TTL)?;
-    use_it(service)
-}
-
-impl Service {
+impl State {
     fn watch(&mut self, target: &Target) {
         self.watched_at = Some(Instant::now());
         if self.target.settings != target.settings {
@@ -88,235 +76,141 @@ impl Service {
         }
     }
 
-    fn is_due(&self, urgency: Urgency) -> bool {
-        let now = Instant::now();
-        let has_rested = |period| self.round_at.is_none_or(|at| now - at >= period);
-        let Some(survey) = &self.survey else {
-            return has_rested(visit::TIMEOUT);
-        };
-
-        let is_due = |(address, record): (&Address, &Record)| {
-            record.is_due_to_learn(now) && survey.open.contains_key(address)
-                || !self.settings.is_site(address) && record.is_due(now, urgency, false)
-        };
-        survey.is_old() && has_rested(visit::TIMEOUT)
-            || survey.main.is_some() && self.records.iter().any(is_due)
+    fn is_failing(&self) -> bool {
+        self.records.values().any(|record| record.trouble.is_some())
     }
 }
 
-/// Starts a service's probes that are due, in the background. Call it at each poll. `main` is its
-/// main process, and `upstream` the local service to which it forwards all requests.
-pub(crate) fn tend(target: &Target, main: Option<i32>, upstream: Option<&str>) {
-    let Some(name) = target.text("name").filter(|_| store::is_open()) else {
-        return;
-    };
-    let is_down = served::is_down(name);
-    let is_in_doubt = served::is_in_doubt(name);
-    let is_upstream_failing =
-        upstream.is_some_and(|u| served::is_down(u) || served::shows_trouble(u));
+impl Prober {
+    pub(crate) fn new(feed: Feed, store: Arc<Store>) -> Self {
+        let known = store.claim(&feed.name).into_iter();
+        let records = known.map(|(address, knowledge)| (address, Record::of(knowledge)));
+        let state = State {
+            records: records.collect(),
+            ..State::default()
+        };
+        Self {
+            feed,
+            store,
+            state: Arc::new(Mutex::new(state)),
+        }
+    }
 
-    let (deviation, relays) = with_service(name, |service| {
-        service.watch(target);
-        let relays = service.excuse(is_down, is_upstream_failing);
+    fn with<T>(&self, use_it: impl FnOnce(&mut State) -> T) -> T {
+        use_it(&mut lock(&self.state))
+    }
 
-        let urgency = match std::mem::take(&mut service.is_suspected) {
+    /// Starts the probes that are due, in the background. Call it at each poll.
+    pub(crate) fn tend(&self, target: &Target, report: &Report) {
+        if !self.store.is_open() {
+            return;
+        }
+        let changed_at = self.feed.with(|monitor| monitor.changed_at());
+        let mut state = lock(&self.state);
+        state.watch(target);
+
+        // What was learned before a change must be tested while clients can still refute a failure.
+        let has_changed = std::mem::replace(&mut state.changed_at, changed_at) != changed_at;
+        for record in state.records.values_mut() {
+            record.is_stale |= has_changed || report.is_down() && !record.is_site;
+        }
+        if has_changed {
+            state.survey.take_if(|survey| survey.main.is_none());
+        }
+
+        let urgency = match std::mem::take(&mut state.is_suspected) {
             true => Urgency::Alarm,
-            false if is_in_doubt => Urgency::Doubt,
+            false if report.is_amiss() => Urgency::Doubt,
             false => Urgency::Routine,
         };
-        let is_idle = service.round.as_ref().is_none_or(JoinHandle::is_finished);
-        if is_idle && !is_down && (service.main != main || service.is_due(urgency)) {
-            service.main = main;
-            service.round_at = Some(Instant::now());
-            service.round = Some(tokio::spawn(run(name.to_owned(), target.clone(), urgency)));
+        let is_idle = state.round.as_ref().is_none_or(JoinHandle::is_finished);
+        if is_idle && !report.is_down() && (has_changed || self.is_due(&state, urgency)) {
+            state.round_at = Some(Instant::now());
+            state.round = Some(tokio::spawn(self.clone().run(target.clone(), urgency)));
         }
-        (service.deviations().next(), relays)
-    });
-
-    if let Some(text) = deviation {
-        served::note_deviation(name, Evidence::Probe, &text);
     }
-    if let Some(upstream) = upstream.filter(|_| relays && !is_upstream_failing) {
-        with_service(upstream, |service| service.is_suspected = true);
-    }
-}
 
-impl Service {
-    /// Sets aside the results that another failure explains. Returns whether a new one may be the
-    /// upstream's.
-    fn excuse(&mut self, is_down: bool, is_upstream_failing: bool) -> bool {
-        self.is_upstream_failing = is_upstream_failing;
-
-        let mut relays = false;
-        for (address, record) in &mut self.records {
-            record.is_stale |= is_down && !self.settings.is_site(address);
-            let trouble = record.trouble.as_mut();
-            if let Some(trouble) = trouble.filter(|trouble| verdict::is_relayed(&trouble.failure)) {
-                relays |= !trouble.is_confirmed;
-                trouble.is_confirmed &= !is_upstream_failing;
-                trouble.is_excused |= is_upstream_failing;
-            }
-        }
-        relays
-    }
-}
-
-async fn run(name: String, target: Target, urgency: Urgency) {
-    if let Some(survey) = Box::pin(round::ask(&name, &target, urgency)).await {
-        Box::pin(round::learn(&name, &survey)).await;
-    }
-}
-
-/// Probes the services with these settings once, for a command that runs without a node.
-pub async fn explore(services: Vec<Map<String, Value>>) {
-    let mut rounds = vec![];
-    for settings in services {
-        let target = Target {
-            settings,
-            ..Target::default()
+    fn is_due(&self, state: &State, urgency: Urgency) -> bool {
+        let now = Instant::now();
+        let has_rested = state.round_at.is_none_or(|at| now - at >= visit::TIMEOUT);
+        let Some(survey) = &state.survey else {
+            return has_rested;
         };
-        let name = target.text("name").unwrap_or_default().to_owned();
-        with_service(&name, |service| service.watch(&target));
-        rounds.push(Box::pin(run(name, target, Urgency::Routine)));
+
+        let is_due = |address: &Address| {
+            state.records.get(address).is_some_and(|record| {
+                let is_asked = !record.is_site
+                    && record.is_due(now, urgency, self.is_serving(address, record));
+                is_asked || record.is_due_to_learn(now)
+            })
+        };
+        survey.is_old() && has_rested || survey.main.is_some() && survey.open.keys().any(is_due)
     }
-    join_all(rounds).await;
-}
 
-/// Returns how a service's probes have been failing, if they have.
-pub(crate) fn failure(name: &str) -> Option<Failure> {
-    verdict_of(name, |trouble| trouble.is_confirmed)
-}
+    /// Returns whether the clients of an address show what its probe would.
+    fn is_serving(&self, address: &Address, record: &Record) -> bool {
+        let has_status = record
+            .proven()
+            .is_some_and(|(_, usual)| usual.status.is_some());
+        !matches!(address, Address::Udp(_)) && self.feed.is_serving(address.port(), has_status)
+    }
 
-/// Probes a service now, and returns how it fails.
-pub async fn check(name: &str) -> Option<Failure> {
-    let target = if_watched(name, |service| {
-        let has_probes = service
-            .records
-            .values()
-            .any(|record| record.proven().is_some());
-        has_probes.then(|| service.target.clone())
-    })?;
-
-    let round = Box::pin(round::ask(name, &target, Urgency::Diagnosis));
-    let _ = tokio::time::timeout(DIAGNOSIS_TIMEOUT, round).await;
-    verdict_of(name, |_| true)
-}
-
-fn verdict_of(name: &str, counts: fn(&Trouble) -> bool) -> Option<Failure> {
-    if_watched(name, |service| service.has_trouble().then_some(()))?;
-    let serves_clients = served::recent(name) > Some(MIN_SERVED_PERCENT);
-    if_watched(name, |service| service.failure(counts, serves_clients))
-}
-
-/// Returns whether an answer differs from the usual one, even if that is not confirmed yet.
-pub(crate) fn is_in_doubt(name: &str) -> bool {
-    if_watched(name, |service| Some(service.has_trouble())) == Some(true)
-}
-
-/// Returns whether the running process fails its probes, and has not passed any yet.
-pub fn awaits_first_answer(name: &str) -> bool {
-    let awaits = |service: &mut Service| {
-        let has_answered = service.records.values().any(|record| record.has_answered);
-        Some(service.has_trouble() && !has_answered)
-    };
-    if_watched(name, awaits) == Some(true)
-}
-
-/// Returns the probes that have passed, such as "IMAP at 127.0.0.1:143", each with its port.
-pub(crate) fn proven(name: &str) -> Vec<(Option<u16>, String)> {
-    let describe = |(address, record): (&Address, &Record)| {
-        let (question, usual) = record.proven()?;
-        let when = if usual.is_costly {
-            " when in doubt"
-        } else {
-            ""
-        };
-        Some((address.port(), format!("{question} at {address}{when}")))
-    };
-    with_service(name, |service| {
-        service.records.iter().filter_map(describe).collect()
-    })
-}
-
-/// Returns, once, how long the last probe of a port took. It is 0 if that is not probed regularly.
-pub(crate) fn take_duration(name: &str, port: u16) -> Option<Duration> {
-    if_watched(name, |service| {
-        let mut records = service.records.iter_mut();
-        let (_, record) = records.find(|(address, _)| address.port() == Some(port))?;
-        match record.proven() {
-            Some((_, usual)) if !usual.is_costly => record.took.take(),
-            _ => Some(Duration::ZERO),
+    async fn run(self, target: Target, urgency: Urgency) {
+        if let Some(survey) = Box::pin(self.ask(&target, urgency)).await {
+            Box::pin(self.learn(&survey)).await;
         }
-    })
-}
+    }
 
-/// Sends the probe of a check with `learn`, if it is due. `inode` is that of the server's socket.
-pub(super) async fn check_site(
-    server: &Server,
-    inode: Option<u64>,
-    attempt: Attempt,
-) -> Result<(), Failure> {
-    let survey = with_service(&server.service, |service| service.survey.clone());
-    let mut visit = Visit {
-        service: server.service.clone(),
-        address: Address::Tcp(hale_host::manager::reachable(server.address)),
-        context: survey
-            .map(|survey| Arc::clone(&survey.context))
-            .unwrap_or_default(),
-        is_site: true,
-    };
+    /// Probes a service once, without a watch.
+    pub(crate) async fn explore(&self, target: Target) {
+        self.with(|state| state.watch(&target));
+        Box::pin(self.clone().run(target, Urgency::Routine)).await;
+    }
 
-    let now = Instant::now();
-    let (is_due_to_learn, is_due) = visit.record(|record| {
-        // A master may listen long before a worker responds, so an open port does not end a start.
-        if std::mem::replace(&mut record.inode, inode) != inode {
-            record.restart();
-        }
-        let urgency = if attempt.reads_body {
-            Urgency::Diagnosis
-        } else {
-            Urgency::Routine
-        };
-        let is_due = record.failure().is_some() || record.is_due(now, urgency, true);
-        (record.is_due_to_learn(now), is_due)
-    });
-
-    // A diagnosis must not learn, because it runs during a fault.
-    if is_due_to_learn && !attempt.reads_body && served::failure(&server.service).is_none() {
-        let owner = server.owner.clone();
-        tokio::spawn(async move {
-            let names = Box::pin(site_names(owner, visit.address.clone())).await;
-            visit.context = Arc::new(Context {
-                names,
-                ..Context::default()
-            });
-            let question = Question::new(Protocol::Http, false);
-            Box::pin(visit.learn(Approach::Ask(question))).await;
-            let _ = blocking(store::save).await;
+    /// Repeats the probes of a watched service now.
+    pub(crate) async fn ask_now(&self) {
+        let target = self.with(|state| {
+            let is_watched = state.watched_at.is_some_and(|at| at.elapsed() < WATCH_TTL);
+            let has_probes = state.records.values().any(|one| one.proven().is_some());
+            (is_watched && has_probes).then(|| state.target.clone())
         });
-        return Ok(());
+        if let Some(target) = target {
+            let round = Box::pin(self.ask(&target, Urgency::Diagnosis));
+            let _ = tokio::time::timeout(DIAGNOSIS_TIMEOUT, round).await;
+        }
     }
 
-    // The caller's timeout may end the wait, but the result must still be recorded.
-    if is_due {
-        let own = visit.clone();
-        let _ = tokio::spawn(async move { Box::pin(own.ask(attempt.timeout)).await }).await;
+    /// Makes its probes due, because those of its proxy fail.
+    pub(crate) fn suspect(&self) {
+        self.with(|state| state.is_suspected = true);
     }
-    let failure = visit.record(|record| record.failure().map(|trouble| trouble.failure.clone()));
-    failure.map_or(Ok(()), |failure| {
-        let response = failure.response.clone().filter(|_| attempt.reads_body);
-        Err(Failure {
-            response,
-            ..failure
+
+    /// Returns whether a probe may have written to the service's logs within a period.
+    pub(crate) fn has_sent_within(&self, period: Duration) -> bool {
+        self.with(|state| state.sent_at.is_some_and(|at| at.elapsed() < period))
+    }
+
+    /// Returns what the service's settings and programs say about its role.
+    pub(crate) fn role(&self) -> Role {
+        self.with(|state| Role {
+            is_proxy: state.survey.as_ref().is_some_and(|survey| survey.is_proxy),
+            is_store: state.survey.as_ref().is_some_and(|survey| survey.is_store),
+            port: state.settings.port,
+            ..Role::default()
         })
-    })
-}
+    }
 
-async fn site_names(owner: Option<Managed>, address: Address) -> Vec<String> {
-    let pids = match owner {
-        Some(owner) => Box::pin(owner.status()).await.unwrap_or_default().pids,
-        None => vec![],
-    };
-    let read = move || names::of(&proc::existing(&pids).unwrap_or_default(), &[address]);
-    blocking(read).await.unwrap_or_default()
+    /// Returns the probes that have passed, such as "IMAP at 127.0.0.1:143", each with its port.
+    pub(crate) fn proven(&self) -> Vec<(Option<u16>, String)> {
+        let describe = |(address, record): (&Address, &Record)| {
+            let (question, usual) = record.proven()?;
+            let when = if usual.is_costly {
+                " when in doubt"
+            } else {
+                ""
+            };
+            Some((address.port(), format!("{question} at {address}{when}")))
+        };
+        self.with(|state| state.records.iter().filter_map(describe).collect())
+    }
 }

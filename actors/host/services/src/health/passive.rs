@@ -1,7 +1,7 @@
 //! Checks a local TCP server from the kernel's tables, without connecting. An unknown server may
 //! log an error for a client that sends nothing, or start work for it.
 
-use super::{Attempt, Failure, FailureKind, answers, ownership};
+use super::{Failure, FailureKind, ownership};
 use hale_host::ReadError;
 use hale_host::manager::Managed;
 use hale_host::proc::net::{self, TcpState};
@@ -28,10 +28,9 @@ pub struct Server {
     pub learns: bool,
 }
 
-pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failure> {
+pub(super) async fn check(server: &Server) -> Result<(), Failure> {
     let mut address = server.address;
     let listener = sock_diag::listener(address);
-    let inode = listener.as_ref().map(|found| found.inode);
 
     // The usual case needs no other thread.
     let is_idle = listener.is_some_and(|found| {
@@ -42,9 +41,6 @@ pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failu
             address = Box::pin(ownership::verify(address, owner)).await?;
         }
         drained(address).await?;
-    }
-    if server.learns && address == server.address {
-        Box::pin(answers::check_site(server, inode, attempt)).await?;
     }
     Ok(())
 }
@@ -99,7 +95,7 @@ fn unaccepted(address: SocketAddr) -> Result<BTreeSet<SocketAddr>, ReadError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::Probe;
+    use crate::health::{Attempt, Probe};
 
     #[tokio::test]
     async fn a_closed_port_or_a_waiting_client_fails_and_the_server_sees_no_connection() {

@@ -1,14 +1,16 @@
 //! Hands each watched service the connections that have closed on its ports. Everything here blocks.
 
 use super::Watch;
-use super::exchanges::{Exchange, MIN_WAIT, Reply};
+use super::sockets::Sockets;
 use hale_host::proc::closed::{Subscription, Totals};
 use hale_host::proc::namespace::Network;
 use hale_host::proc::net;
 use hale_host::{ReadError, tcp};
+use hale_model::Digest;
+use hale_monitor::{Connection, Input};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The most connections of one namespace that a poll reads.
 const MAX_CONNECTIONS: usize = 1024;
@@ -18,6 +20,10 @@ const MAX_NAMESPACES: usize = 64;
 const SAMPLE_DURATION: Duration = Duration::from_millis(100);
 /// With fewer connections in a sample, a poll can read all of them again.
 const MIN_BUSY_SAMPLE: usize = 16;
+/// A server that hangs closes nothing, so its clients are sought among the open sockets this often,
+/// and for this long after its last connection.
+const ABANDONED_INTERVAL: Duration = Duration::from_secs(6);
+const MAX_SILENCE: Duration = Duration::from_mins(15);
 pub(super) const NO_DIAGNOSTICS: &str = "the kernel lacks sock_diag";
 
 /// The reader of closed connections, for all services.
@@ -25,8 +31,10 @@ pub(super) const NO_DIAGNOSTICS: &str = "the kernel lacks sock_diag";
 pub struct Closings {
     /// By the ID of each network namespace that has a watched listener.
     feeds: BTreeMap<u64, Feed>,
-    /// The local and remote ends of the connections that clients have left and their server has not.
-    abandoned: BTreeSet<[SocketAddr; 2]>,
+    /// For each namespace, the local and remote ends of the connections that clients have left and
+    /// their server has not.
+    abandoned: BTreeMap<u64, BTreeSet<[SocketAddr; 2]>>,
+    searched_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -50,35 +58,43 @@ impl Closings {
     /// Passes on what has happened since the last call. Call it before the watches' polls.
     pub fn deliver(&mut self, watches: &mut [&mut Watch]) {
         let mut networks = BTreeMap::new();
-        for flow in watches.iter().map(|watch| &watch.flow) {
-            if !flow.listeners.is_empty() && networks.len() < MAX_NAMESPACES {
-                networks.insert(flow.network.id, flow.network);
+        for sockets in watches.iter().map(|watch| &watch.sockets) {
+            if !sockets.listeners.is_empty() && networks.len() < MAX_NAMESPACES {
+                networks.insert(sockets.network.id, sockets.network);
             }
         }
         let closed = self.read(&networks);
 
-        let flows = watches.iter_mut().map(|watch| &mut watch.flow);
-        for flow in flows.filter(|flow| !flow.listeners.is_empty()) {
-            flow.blindness = match self.feeds.get(&flow.network.id) {
+        let all = watches.iter_mut().map(|watch| &mut watch.sockets);
+        for sockets in all.filter(|sockets| !sockets.listeners.is_empty()) {
+            sockets.blindness = match self.feeds.get(&sockets.network.id) {
                 Some(Feed::Unavailable(why)) => Some(why.to_string()),
                 Some(_) => None,
                 None => Some(format!("the limit is {MAX_NAMESPACES} network namespaces")),
             };
-            for totals in closed.get(&flow.network.id).into_iter().flatten() {
-                if flow.listens_at(totals.local)
-                    && let Some(exchange) = exchange(totals)
-                {
-                    flow.take_exchange(totals.local.port(), exchange);
-                }
+            for totals in closed.get(&sockets.network.id).into_iter().flatten() {
+                take(sockets, totals);
             }
         }
-        self.deliver_abandoned(watches);
+        if self
+            .searched_at
+            .is_none_or(|at| at.elapsed() >= ABANDONED_INTERVAL)
+        {
+            self.searched_at = Some(Instant::now());
+            self.deliver_abandoned(watches, &networks);
+        }
 
         // The services that were inspected in the last poll share one list of all sockets.
-        if watches.iter().any(|watch| watch.flow.needs_sockets()) {
-            let sockets = net::tcp().unwrap_or_default();
+        if watches
+            .iter()
+            .any(|watch| watch.sockets.needs_connections())
+        {
+            let all = net::tcp().unwrap_or_default();
             for watch in watches {
-                watch.flow.take_sockets(&sockets);
+                let ports = watch.sockets.take_connections(&all);
+                if !ports.is_empty() {
+                    watch.take(Input::Connected(ports));
+                }
             }
         }
     }
@@ -113,67 +129,73 @@ impl Closings {
         closed
     }
 
-    /// Counts the clients that have left a server that hangs, and so closes no connection.
-    fn deliver_abandoned(&mut self, watches: &mut [&mut Watch]) {
-        let flows = watches.iter_mut().map(|watch| &mut watch.flow);
-        let mut silent = Vec::from_iter(flows.filter(|flow| flow.has_fallen_silent()));
-        if silent.is_empty() {
-            return;
-        }
-
-        let sockets = net::half_closed().unwrap_or_default().into_iter();
-        let ends = sockets.map(|socket| [socket.local_address, socket.remote_address]);
-        let ends = ends.filter(|[local, _]| silent.iter().any(|flow| flow.listens_at(*local)));
-        let mut ends = BTreeSet::from_iter(ends);
-        // The same ones remain at each poll, so that none counts twice.
-        while ends.len() > MAX_CONNECTIONS {
-            ends.pop_last();
-        }
-        for &[local, peer] in ends.difference(&self.abandoned) {
-            let exchange = Exchange {
-                client: client(peer.ip()),
-                bytes: [0; 2],
-                turns: 0,
-                reply: Reply::Missing,
-            };
-            let flow = silent.iter_mut().find(|flow| flow.listens_at(local));
-            if let Some(flow) = flow.filter(|_| !tcp::is_own(peer, local)) {
-                flow.take_exchange(local.port(), exchange);
+    /// Counts the clients that have left a server that has stopped closing its connections.
+    fn deliver_abandoned(&mut self, watches: &mut [&mut Watch], networks: &BTreeMap<u64, Network>) {
+        let is_silent = |at: Instant| (ABANDONED_INTERVAL..MAX_SILENCE).contains(&at.elapsed());
+        self.abandoned.retain(|id, _| networks.contains_key(id));
+        for (id, network) in networks {
+            let all = watches.iter_mut().map(|watch| &mut watch.sockets);
+            let all = all.filter(|sockets| sockets.network.id == *id);
+            let mut silent = Vec::from_iter(all.filter(|one| one.closed_at.is_some_and(is_silent)));
+            if silent.is_empty() {
+                continue;
             }
+
+            // The same ones remain at each search, so that none counts twice.
+            let open = network.run(|| Ok(net::half_closed())).ok().flatten();
+            let ends = open
+                .into_iter()
+                .flatten()
+                .map(|one| [one.local_address, one.remote_address]);
+            let ends = BTreeSet::from_iter(
+                ends.filter(|[local, _]| silent.iter().any(|one| one.listens_at(*local))),
+            );
+            let ends = BTreeSet::from_iter(ends.into_iter().take(MAX_CONNECTIONS));
+
+            let known = self.abandoned.entry(*id).or_default();
+            for &[local, peer] in ends
+                .difference(known)
+                .filter(|[local, peer]| !tcp::is_own(*peer, *local))
+            {
+                if let Some(sockets) = silent.iter_mut().find(|one| one.listens_at(local)) {
+                    sockets.closed.push(Connection {
+                        port: sockets.outer_port(true, local.port()),
+                        client: client(peer.ip()),
+                        ..Connection::default()
+                    });
+                }
+            }
+            *known = ends;
         }
-        self.abandoned = ends;
     }
 }
 
-fn client(address: IpAddr) -> u16 {
-    let hash = match address.to_canonical() {
-        IpAddr::V4(address) => super::stable_hash(&address.octets()),
-        IpAddr::V6(address) => super::stable_hash(&address.octets()),
+/// Returns 16 bits of a hash that stays the same in every release, so that it can be stored.
+fn client(address: IpAddr) -> u32 {
+    let digest = match address.to_canonical() {
+        IpAddr::V4(address) => Digest::of(&address.octets()),
+        IpAddr::V6(address) => Digest::of(&address.octets()),
     };
-    (hash ^ (hash >> 16)) as u16
+    let [a, b, c, d, ..] = *digest.as_bytes();
+    u16::from_le_bytes([a ^ c, b ^ d]).into()
 }
 
-/// Returns what happened on a connection, unless Hale opened it or its client only connected, as port
+/// Takes a connection of the service, unless Hale opened it or its client only connected, as port
 /// scanners and load balancers do.
-fn exchange(totals: &Totals) -> Option<Exchange> {
-    if totals.bytes_received <= 1 || tcp::is_own(totals.peer, totals.local) {
-        return None;
+fn take(sockets: &mut Sockets, totals: &Totals) {
+    let is_client = totals.bytes_received > 1 && !tcp::is_own(totals.peer, totals.local);
+    if !sockets.listens_at(totals.local) || !is_client {
+        return;
     }
 
-    // A client that has left acknowledges no reply.
-    let has_last_word =
-        totals.bytes_acked <= 1 || totals.sent_ago > totals.received_ago + MIN_WAIT / 10;
-    let reply = match has_last_word {
-        true if totals.received_ago >= MIN_WAIT => Reply::Missing,
-        false if totals.received_ago >= totals.sent_ago + MIN_WAIT => Reply::Late,
-        _ => Reply::Prompt,
-    };
-    Some(Exchange {
+    sockets.closed_at = Some(Instant::now());
+    sockets.closed.push(Connection {
+        port: sockets.outer_port(true, totals.local.port()),
         client: client(totals.peer.ip()),
         bytes: [totals.bytes_received, totals.bytes_acked],
-        turns: totals.turns,
-        reply,
-    })
+        received_ms_ago: totals.received_ago.as_millis() as u64,
+        sent_ms_ago: totals.sent_ago.as_millis() as u64,
+    });
 }
 
 #[cfg(test)]
@@ -182,43 +204,6 @@ mod tests {
     use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
     use tokio::io::AsyncWriteExt;
-
-    #[test]
-    fn only_a_client_that_waited_after_its_last_message_lacks_a_reply() {
-        let reply = |bytes_received, bytes_acked, received_ago, sent_ago| {
-            let totals = Totals {
-                local: ([192, 0, 2, 1], 1).into(),
-                peer: ([192, 0, 2, 2], 1).into(),
-                bytes_acked,
-                bytes_received,
-                sent_ago: Duration::from_millis(sent_ago),
-                received_ago: Duration::from_millis(received_ago),
-                turns: 1,
-            };
-            exchange(&totals).map(|exchange| exchange.reply)
-        };
-
-        assert_eq!(reply(1, 40, 5, 5), None, "a check that only connects");
-        assert_eq!(
-            reply(90, 500, 60_000, 60_000),
-            Some(Reply::Prompt),
-            "idle after a reply"
-        );
-        assert_eq!(reply(90, 500, 0, 9000), Some(Reply::Prompt), "a goodbye");
-        assert_eq!(reply(90, 500, 30_000, 0), Some(Reply::Late), "a long poll");
-
-        assert_eq!(reply(90, 1, 4000, 4000), Some(Reply::Missing));
-        assert_eq!(
-            reply(90, 0, 9000, 0),
-            Some(Reply::Missing),
-            "a reply after it left"
-        );
-        assert_eq!(
-            reply(90, 500, 4000, 7000),
-            Some(Reply::Missing),
-            "a second request"
-        );
-    }
 
     #[tokio::test]
     async fn a_client_reaches_its_service_and_a_probe_does_not() {
@@ -229,7 +214,7 @@ mod tests {
             stream.read_to_end(&mut vec![]).unwrap();
         };
         let mut watch = Watch::default();
-        watch.flow.listeners = vec![address];
+        watch.sockets.listeners = vec![address];
         let mut closings = Closings::default();
 
         // Other programs can overflow the buffer, so this repeats the exchanges.
@@ -239,8 +224,8 @@ mod tests {
                 .feeds
                 .retain(|_, feed| !matches!(feed, Feed::Sampled));
             closings.deliver(&mut [&mut watch]);
-            let closed = std::mem::take(&mut watch.flow.closed).into_values();
-            sizes.extend(closed.flatten().map(|exchange| exchange.bytes[0]));
+            let closed = std::mem::take(&mut watch.sockets.closed);
+            sizes.extend(closed.iter().map(|exchange| exchange.bytes[0]));
             if sizes.len() >= 5 {
                 break;
             }

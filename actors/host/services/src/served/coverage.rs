@@ -2,46 +2,15 @@
 
 use super::Watch;
 use super::logs::{self, Tail};
-use crate::health::{Probe, answers, configured};
+use crate::health::{Probe, configured};
+use crate::monitoring::Coverage;
 use hale_host::manager::Managed;
-use hale_model::sync::lock;
 use std::path::PathBuf;
-
-/// The evidence about a service.
-#[derive(Debug, Clone, Default)]
-pub struct Coverage {
-    /// What Hale reads, each as the object of "sees".
-    pub seen: Vec<String>,
-    /// What it lacks, each as a predicate of "Hale".
-    pub gaps: Vec<String>,
-}
-
-impl Coverage {
-    /// Returns what the sensor has last published for a service.
-    pub fn of(service: &str) -> Option<Self> {
-        lock(&super::SERVICES).get(service)?.coverage.clone()
-    }
-
-    /// Makes this the result of [`Self::of`].
-    pub fn publish(self, service: &str) {
-        lock(&super::SERVICES)
-            .entry(service.into())
-            .or_default()
-            .coverage = Some(self);
-    }
-}
-
-impl std::fmt::Display for Coverage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "sees {}", self.seen.join(", "))?;
-        self.gaps.iter().try_for_each(|gap| write!(f, "; {gap}"))
-    }
-}
 
 impl Watch {
     /// Returns whether Hale has read requests from a log that it still understands.
     pub fn has_access_log(&self) -> bool {
-        let mut files = self.logs.values().filter(|tail| tail.has_requests);
+        let mut files = self.reader.logs.values().filter(|tail| tail.has_requests);
         let is_in_journal = self.rates().is_some() && files.clone().next().is_none();
         is_in_journal || files.any(|tail| !tail.has_unknown_format())
     }
@@ -54,7 +23,7 @@ impl Watch {
     /// Returns the files that are meant to be its access logs, whatever they hold.
     fn access_logs(&self) -> impl Iterator<Item = (&PathBuf, &Tail)> {
         let configured = self.configured_logs();
-        self.logs.iter().filter(move |(path, tail)| {
+        self.reader.logs.iter().filter(move |(path, tail)| {
             tail.has_requests || logs::is_named(path) || configured.contains(*path)
         })
     }
@@ -77,7 +46,7 @@ impl Watch {
     /// is true if a proxy logs its requests.
     pub fn coverage(&self, others: &[&str], is_proxied: bool) -> Coverage {
         let probes = configured::probes(&self.target);
-        let proven = answers::proven(self.name());
+        let proven = self.service.prober.proven();
         let mut seen =
             Vec::from_iter(
                 Managed::with_manager(&self.target).map(|managed| match managed {
@@ -96,10 +65,17 @@ impl Watch {
         seen.extend(others.iter().map(ToString::to_string));
 
         let has_log = self.has_access_log();
+        let is_listening = !self.sockets.listeners.is_empty();
+        let blindness = self.sockets.blindness.as_ref().filter(|_| is_listening);
         let further = [
             (has_log, "its access log"),
             (is_proxied, "its proxy's access log"),
             (self.is_worker, "deadlocks and errors after a start"),
+            (
+                is_listening && blindness.is_none(),
+                "its closed connections",
+            ),
+            (self.queues.is_linked, "its queue"),
         ];
         seen.extend(
             further
@@ -107,7 +83,6 @@ impl Watch {
                 .filter(|(applies, _)| *applies)
                 .map(|(_, text)| text.to_owned()),
         );
-        seen.extend(self.flow.evidence());
 
         let is_web =
             |(_, probe): &(_, String)| probe.starts_with("HTTP") && !probe.ends_with("doubt");
@@ -118,7 +93,7 @@ impl Watch {
 
         let gap = match (has_request, has_log || is_proxied) {
             (true, true) => None,
-            _ if !others.is_empty() || self.flow.has_queue() => None,
+            _ if !others.is_empty() || self.queues.is_linked => None,
             // The gap is that log, and no setting closes it.
             (_, false) if unread.is_some() => None,
             (true, false) => Some((
@@ -150,10 +125,8 @@ impl Watch {
             seen.push("only its log and processes".into());
         }
         let gap = gap.map(|(missed, setting)| format!("would miss {missed}; add {setting}"));
-        let gaps = [unread, self.flow.gap(), gap]
-            .into_iter()
-            .flatten()
-            .collect();
+        let blindness = blindness.map(|why| format!("cannot read closed connections: {why}"));
+        let gaps = [unread, blindness, gap].into_iter().flatten().collect();
         Coverage { seen, gaps }
     }
 }
@@ -167,7 +140,7 @@ mod tests {
         let path = PathBuf::from("/var/log/shop/access.log");
         let mut watch = Watch::default();
         let mut after = |text: &str, has_requests| {
-            let tail = watch.logs.entry(path.clone()).or_default();
+            let tail = watch.reader.logs.entry(path.clone()).or_default();
             tail.note(text, has_requests);
             watch.coverage(&[], false).to_string()
         };

@@ -4,6 +4,7 @@ mod keyed;
 mod text;
 
 use super::formats::{self, Format};
+use hale_monitor::{ABANDONED, Request};
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, SocketAddr};
@@ -12,25 +13,10 @@ use std::net::{IpAddr, SocketAddr};
 const MAX_LINE_BYTES: usize = 16 << 10;
 /// The deeper parts of a path usually name an object, and not the code that serves it.
 const ROUTE_SEGMENTS: usize = 2;
-/// nginx's status for a request whose client left before the response. It stands for the marks of
-/// other servers too.
-pub(super) const ABANDONED: u16 = 499;
 /// A client that leaves sooner than this has not waited for the service.
-pub(super) const MIN_WAIT_SECONDS: f32 = 1.0;
+const MIN_WAIT_SECONDS: f32 = 1.0;
 /// Some servers log no status for a connection that was upgraded, however long it lasted.
 const MAX_WAIT_SECONDS: f32 = 30.0;
-
-/// What is kept of a request. The hashes never leave memory.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(super) struct Request {
-    pub(super) status: u16,
-    pub(super) route: u64,
-    pub(super) client: u64,
-    pub(super) bytes: Option<u32>,
-    pub(super) seconds: Option<f32>,
-    /// Whether its method sends data.
-    pub(super) is_write: bool,
-}
 
 /// The parts of a line.
 #[derive(Default)]
@@ -88,10 +74,9 @@ impl<'a> Fields<'a> {
                 false => logged.unsigned_abs(),
             },
             route: route(self.method, self.target),
-            client: client.finish(),
+            client: client.finish() as u32,
             bytes: self.bytes.parse().ok(),
             seconds: seconds.filter(|_| !is_tunnel),
-            is_write: matches!(self.method, "POST" | "PUT" | "PATCH"),
         })
     }
 }
@@ -130,7 +115,7 @@ pub(super) fn address(word: &str) -> Option<IpAddr> {
 
 /// Identifies the requests that the same code serves. Odd characters, as in an attempt at injection,
 /// make a route of their own.
-pub(super) fn route(method: &str, target: &str) -> u64 {
+pub(super) fn route(method: &str, target: &str) -> u32 {
     let target = without_host(target);
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"/-_.?=&+,:".contains(&b);
@@ -145,7 +130,7 @@ pub(super) fn route(method: &str, target: &str) -> u64 {
         let is_name = hale_model::route::is_name(segment);
         (if is_name { segment } else { "#" }).hash(&mut hasher);
     }
-    hasher.finish()
+    hasher.finish() as u32
 }
 
 /// Returns the path and query of a target, which is a whole URL in HAProxy's log of HTTP/2.

@@ -1,8 +1,8 @@
 //! Finds and reads the files that may be a service's access logs. Everything here blocks.
 
-use super::MAX_POLL_BYTES;
 use super::formats::Format;
 use super::line;
+use crate::monitoring::MAX_POLL_BYTES;
 use hale_host::proc::{self, Descriptor, View};
 use hale_host::{Target, path, proxy_config};
 use serde_json::Value;

@@ -1,27 +1,27 @@
-//! Reads what one service's clients receive, at each poll.
+//! Polls the sources of one service, and passes what they have seen to its monitor.
 
-use super::flow::Flow;
-use super::formats::Format;
-use super::logs::{self, Tail};
-use super::requests::{Requests, is_slow};
-use super::worker::{self, Worker};
-use super::{Finding, Rates, SERVICES, TTL, is_down, is_explained, line, signs};
-use crate::health::{Failure, FailureKind, answers};
-use hale_host::manager::{self, Status};
+use super::line;
+use super::logs;
+use super::queues::{Queues, RedisServer};
+use super::reader::{Rates, Reader};
+use super::sockets::{Held, Sockets};
+use crate::health::{Failure, FailureKind, Probe, configured};
+use crate::monitoring::{Monitoring, Service};
+use hale_host::manager::{self, Managed, Status};
 use hale_host::proc::{self, Descriptor, Process, net, usage};
 use hale_host::{ReadError, Target};
 use hale_model::sync::lock;
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use hale_monitor::{Input, Observation, Role, Source};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const MAX_PROCESSES: usize = 16;
 const MAX_DESCRIPTORS: usize = 1024;
 /// A service is inspected less often the longer it has been as it is.
+const MIN_INSPECTION_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_INSPECTION_INTERVAL: Duration = Duration::from_secs(300);
-/// This many of Hale's own requests in a row must be slow.
-const SLOW_REQUESTS: u32 = 4;
+/// What a probe provokes may reach the logs and the closed connections this much later.
+const PROBE_LAG: Duration = Duration::from_secs(5);
 
 /// The observer of one service's clients.
 #[derive(Debug, Default)]
@@ -30,38 +30,37 @@ pub struct Watch {
     pub target: Target,
     /// The local service to which it forwards all requests.
     pub upstream: Option<String>,
-    /// Its connections, log lines and queues.
-    pub flow: Flow,
+    /// The Redis servers in which it may have queues. With `None`, no broker is asked about it.
+    pub brokers: Option<Vec<RedisServer>>,
+    monitoring: Monitoring,
+    pub(super) service: Arc<Service>,
     /// Its processes at the last inspection, oldest first.
     processes: Vec<Process>,
-    /// When its main process last changed, and when it is inspected again.
+    /// When its main process last changed, and when it was last inspected.
     inspection: Option<(Instant, Instant)>,
-    /// When it was last seen to start.
-    started_at: Option<Instant>,
+    /// Whether something has changed that only an inspection shows.
+    is_unsettled: bool,
     pub(super) is_worker: bool,
-    /// Its address for plain HTTP.
-    web: Option<SocketAddr>,
-    ports: BTreeSet<u16>,
-    /// Whether its access logs tell Hale's probes from the requests of clients.
-    names_probes: bool,
-    pub(super) logs: BTreeMap<PathBuf, Tail>,
-    formats: Vec<Format>,
-    pub(super) requests: Requests,
-    worker: Worker,
-    timing: Timing,
-    /// Whether its latest failures are also in the logs of its upstream or, without one, of its proxy.
-    is_echoed: bool,
-}
-
-/// The durations of Hale's own requests, for a server that does not log any.
-#[derive(Debug, Default)]
-struct Timing {
-    usual: Option<f32>,
-    /// The number of slow requests in a row, and the duration of the last.
-    slow: (u32, f32),
+    pub(super) sockets: Sockets,
+    pub(super) reader: Reader,
+    pub(super) queues: Queues,
+    /// The connections of Hale that a container has yet to close.
+    unclosed_probes: usize,
+    client_at: Option<Instant>,
 }
 
 impl Watch {
+    /// Creates the watch of one of a node's services.
+    pub fn new(monitoring: &Monitoring, name: &str) -> Self {
+        let service = monitoring.service(name);
+        *lock(&service.lines) = Some(String::new());
+        Self {
+            monitoring: monitoring.clone(),
+            service,
+            ..Self::default()
+        }
+    }
+
     /// Returns the service's name.
     pub fn name(&self) -> &str {
         self.target.text("name").unwrap_or_default()
@@ -69,272 +68,197 @@ impl Watch {
 
     /// Returns the totals of its access logs, if it has any requests.
     pub fn rates(&self) -> Option<Rates> {
-        Some(self.requests.rates).filter(|rates| rates.requests > 0.0)
+        Some(self.reader.rates).filter(|rates| rates.requests > 0.0)
     }
 
-    /// Returns the service's state if its main process has ended, or an inspection is due.
+    /// Advances the probes and the samples of queues, which run in the background. Returns the
+    /// service's state if its main process has ended, or an inspection is due.
     pub async fn prepare(&mut self) -> Option<Status> {
-        let main = self.processes.first().map(|main| main.pid);
-        answers::tend(&self.target, main, self.upstream.as_deref());
-        self.time();
-        Box::pin(self.flow.prepare(&self.target)).await;
-        let has_ended = self.processes.first().is_some_and(|main| {
-            !proc::of(main.pid)
-                .stat()
-                .is_ok_and(|now| now.is_running() && now.started_ticks == main.started_ticks)
-        });
-        let is_due = has_ended || self.inspection.is_none_or(|(_, due)| Instant::now() >= due);
-        is_due.then_some(())?;
+        let report = self.service.feed.report();
+        self.service.prober.tend(&self.target, &report);
+        let shows =
+            |is_wanted: fn(Source) -> bool| report.findings.iter().any(|one| is_wanted(one.source));
+        if let Some(upstream) = self.upstream.as_deref().filter(|_| shows(Source::is_probe)) {
+            self.monitoring.service(upstream).prober.suspect();
+        }
+        if let Some(brokers) = &self.brokers {
+            let pids = Vec::from_iter(self.processes.iter().map(|process| process.pid));
+            let is_connected_to = |port| self.sockets.servers.contains(&port);
+            Box::pin(
+                self.queues
+                    .advance(&self.target, &pids, is_connected_to, brokers),
+            )
+            .await;
+        }
+
+        self.is_unsettled |= shows(|source| matches!(source, Source::Listener | Source::Start));
+        self.is_inspection_due().then_some(())?;
 
         // A manager that is too slow to respond says nothing about a restart.
         let status = Box::pin(manager::locate(&self.target)).await;
-        if let (Err(ReadError::TimedOut(_)), Some((_, due))) = (&status, &mut self.inspection) {
-            *due = Instant::now() + TTL;
+        if let (Err(ReadError::TimedOut(_)), Some((_, at))) = (&status, &mut self.inspection) {
+            (*at, self.is_unsettled) = (Instant::now(), true);
             return None;
         }
         Some(status.unwrap_or_default())
     }
 
-    /// Reads the logs and publishes the finding. `status` is from [`Self::prepare`]. This blocks.
-    pub fn poll(&mut self, status: Option<Status>) {
-        let now = Instant::now();
-        if let Some(status) = status {
-            self.inspect(status, now);
-        }
-        let failed_before = self.requests.rates.failures;
-        let errors = self.read(now);
-        let has_errors = self.is_worker && errors > 0;
-        self.compare_logs(now, self.requests.rates.failures - failed_before, errors);
-        let outcomes = std::mem::take(&mut self.requests.outcomes);
-        let tally = std::mem::take(&mut self.requests.tally);
-        for service in self.upstream.as_deref().into_iter().chain([self.name()]) {
-            super::count(service, now, outcomes);
-            if self.has_logged_clients() {
-                super::traffic::count(service, self.name(), &tally);
-            }
-        }
-        if is_down(self.name()) || self.upstream.as_deref().is_some_and(is_down) {
-            self.timing.slow.0 = 0;
-            self.requests.reset();
-        }
-        self.requests.judge(now, self.started_at);
-        self.note_changed_answers(now);
-        if let Some((_, due)) = &mut self.inspection
-            && logs::may_have_moved(&self.logs)
-        {
-            *due = now;
-        }
-        let is_locked = self.is_worker && self.is_locked().unwrap_or(false);
-        self.worker
-            .record(now, self.started_at, has_errors, is_locked);
-        let (count, seconds) = self.timing.slow;
-        let slow = format!("a request takes {seconds:.1} s, over 10 times as long as usual");
-        let slow = (count >= SLOW_REQUESTS).then(|| Failure::new(FailureKind::RequestsSlow, slow));
-        // Its manager reports a worker that is down or keeps crashing.
-        let counts = self
-            .processes
-            .first()
-            .is_some_and(|main| main.elapsed() > TTL)
-            || super::failure(self.name()).is_some();
-        // Only the proxy's log shows whether a single client provokes the failures.
-        let is_left_to_proxy =
-            self.is_echoed && self.upstream.is_none() && self.requests.fails_one_client();
-        let failure = self
-            .requests
-            .failure()
-            .filter(|_| !is_left_to_proxy)
-            .or_else(|| super::lack(self.name()))
-            .or(slow)
-            .or(self.worker.failure(now).filter(|_| counts))
-            .or_else(|| self.flow.failure());
-
-        let name = self.name().to_owned();
-        let upstream = self.upstream.as_deref();
-        let is_explained =
-            failure.is_some() || is_explained(&name) || upstream.is_some_and(is_explained);
-        self.flow.poll(&name, upstream, is_explained);
-        self.publish(
-            now,
-            failure,
-            self.requests.is_in_doubt(now, self.started_at)
-                || self.worker.is_in_doubt()
-                || self.flow.is_in_doubt,
-        );
-    }
-
-    /// Returns whether its access logs have more than Hale's probes. Not all of them name the user agent.
-    fn has_logged_clients(&self) -> bool {
-        let probes: u64 = self.ports.iter().copied().map(hale_host::tcp::opened).sum();
-        self.names_probes || self.requests.rates.requests > probes as f64
-    }
-
-    /// Notes a deviation of the requests. Other evidence shows which side of a proxy is at fault.
-    fn note_changed_answers(&mut self, now: Instant) {
-        let deviation = self.requests.deviation(now);
-        let mut is_failing = false;
-        for service in self.upstream.as_deref().into_iter().chain([self.name()]) {
-            if let Some(text) = &deviation {
-                signs::note_deviation(service, signs::Evidence::Requests, text);
-            }
-            is_failing |= signs::failure(service).is_some();
-        }
-        self.requests.is_failing = is_failing;
-    }
-
-    /// Compares the earlier polls with the other side of a proxy, and records this one.
-    fn compare_logs(&mut self, now: Instant, failed_requests: f64, errors: usize) {
-        let name = self.name().to_owned();
-        let mut services = lock(&SERVICES);
-        if let Some(upstream) = self.upstream.clone().filter(|_| failed_requests > 0.0) {
-            services.entry(upstream).or_default().proxy = Some(name.clone());
-        }
-
-        let own = services.get(&name);
-        let other = self
-            .upstream
-            .as_ref()
-            .or(own.and_then(|s| s.proxy.as_ref()));
-        let other = other.and_then(|other| services.get(other));
-        let echo = own
-            .zip(other)
-            .and_then(|(own, other)| own.failures.are_in(&other.failures, now));
-        self.is_echoed = echo.unwrap_or(self.is_echoed);
-        let is_comparable = self.upstream.is_some() && other.is_some_and(|s| s.has_requests);
-
-        let own = services.entry(name).or_default();
-        own.answers_itself = is_comparable && !self.is_echoed;
-        own.has_requests = self.rates().is_some();
-        let count = match own.has_requests {
-            true => failed_requests,
-            false => errors as f64,
+    fn is_inspection_due(&self) -> bool {
+        let Some((since, at)) = self.inspection else {
+            return true;
         };
-        own.failures.record(now, count);
+        let has_ended = self.processes.first().is_some_and(|main| {
+            let now = proc::of(main.pid).stat();
+            !now.is_ok_and(|now| now.is_running() && now.started_ticks == main.started_ticks)
+        });
+
+        let interval = match self.is_unsettled {
+            true => MIN_INSPECTION_INTERVAL,
+            false => (at - since + MIN_INSPECTION_INTERVAL).min(MAX_INSPECTION_INTERVAL),
+        };
+        has_ended || at.elapsed() >= interval
     }
 
-    fn publish(&self, at: Instant, failure: Option<Failure>, is_in_doubt: bool) {
-        // A proxy that cannot reach a working upstream, or that does not ask it, is at fault itself.
-        let is_relayed = failure.as_ref().is_none_or(|f| match f.status {
-            Some(status) => status != 502 && self.is_echoed,
-            None => f.kind == FailureKind::RequestsSlow,
-        });
-        let service = self
-            .upstream
-            .as_deref()
-            .filter(|_| is_relayed)
-            .unwrap_or(self.name())
-            .to_owned();
-        let finding = (is_in_doubt || failure.is_some()).then_some(Finding {
-            at,
-            service,
-            failure,
-        });
-        lock(&SERVICES)
-            .entry(self.name().into())
-            .or_default()
-            .finding = finding;
+    /// Reads the sources. `status` is from [`Self::prepare`]. This blocks.
+    pub fn poll(&mut self, status: Option<Status>) {
+        if let Some(status) = status {
+            self.inspect(status);
+        }
+        self.read_clients();
+        self.observe_work();
+        self.is_unsettled |=
+            logs::may_have_moved(&self.reader.logs) || self.sockets.has_closed_listener();
+
+        self.take(Input::Polled(Role {
+            upstream: self.upstream.clone(),
+            is_worker: self.is_worker,
+            ..self.service.prober.role()
+        }));
     }
 
-    fn inspect(&mut self, status: Status, now: Instant) {
-        let mut processes = proc::existing(&status.pids).unwrap_or_default();
-        processes.retain(Process::is_running);
-        processes.sort_by_key(|process| (process.started_ticks, process.pid));
+    pub(super) fn take(&self, input: Input) {
+        self.service.feed.take(input);
+    }
+
+    fn inspect(&mut self, status: Status) {
+        let now = Instant::now();
+        let processes = status.main_processes().unwrap_or_default();
         let is_new = processes.first().map(|p| p.pid) != self.processes.first().map(|p| p.pid);
-        if is_new && self.inspection.is_some() {
-            self.started_at = Some(now);
-            signs::clear(self.name());
+        if is_new {
+            self.queues.restart();
+        }
+        if is_new && self.inspection.is_some() && !processes.is_empty() {
+            self.take(Input::Started);
         }
         let since = self
             .inspection
             .filter(|_| !is_new)
             .map_or(now, |(since, _)| since);
-        self.inspection = Some((
-            since,
-            now + (now - since + TTL / 2).min(MAX_INSPECTION_INTERVAL),
-        ));
+        (self.inspection, self.is_unsettled) = (Some((since, now)), false);
         self.processes = processes;
-        let (mut paths, mut sockets) = (BTreeSet::from_iter(status.logs), BTreeSet::new());
+
+        let mut paths = BTreeSet::from_iter(status.logs);
+        let mut held = Held::new();
         for (pid, open) in self.open_files() {
             paths.extend(logs::written(pid, &open));
-            sockets.extend(open.iter().filter_map(Descriptor::socket_inode));
-        }
-        if let Some(main) = self.processes.first() {
-            let mut listeners = net::listeners().unwrap_or_default();
-            listeners.retain(|socket| sockets.contains(&socket.inode));
-            let is_server = !listeners.is_empty()
-                || net::listening_unix_paths()
-                    .is_ok_and(|all| sockets.iter().any(|inode| all.contains_key(inode)));
-            self.is_worker = !is_server
-                && !self.target.settings.contains_key("health_url")
-                && self.target.text("container").is_none();
-            self.ports = listeners
-                .iter()
-                .map(|socket| socket.local_address.port())
-                .collect();
-            self.web = listeners
-                .iter()
-                .map(|socket| socket.local_address)
-                .find(|address| address.port() == 80);
-            self.formats = logs::formats(main);
-            self.flow.inspect(&self.processes, sockets, &listeners);
+            for descriptor in open {
+                if let Some(inode) = descriptor.socket_inode() {
+                    held.entry(inode).or_insert((pid, descriptor.number));
+                }
+            }
         }
         paths.extend(self.target.text("unit").and_then(logs::of_unit));
-        logs::choose(&mut self.logs, &self.target, paths);
+        logs::choose(&mut self.reader.logs, &self.target, paths);
+
+        // The runtime or a check reports a service that is down, and one that is idle has lost nothing.
+        let Some(main) = self.processes.first() else {
+            self.sockets.forget_holders();
+            return;
+        };
+        self.reader.formats = logs::formats(main);
+        self.reader.own_routes = own_routes(&self.target);
+        let unix = net::listening_unix_paths().unwrap_or_default();
+        let has_unix_listener = held.keys().any(|inode| unix.contains_key(inode));
+
+        let before = self.sockets.listeners.clone();
+        self.sockets.inspect(&self.processes, held, status.forwards);
+        self.take(Input::Listening(self.sockets.open.clone()));
+        if self.sockets.listeners != before {
+            self.take(Input::Observed(Observation::unknown(Source::Start, "")));
+        }
+
+        let is_container = matches!(Managed::of(&self.target), Some(Managed::Container(_)));
+        let is_server = self.sockets.has_tcp()
+            || has_unix_listener
+            || self.target.settings.contains_key("health_url");
+        self.is_worker = !is_server && !is_container;
     }
 
-    fn open_files(&self) -> impl Iterator<Item = (i32, Vec<Descriptor>)> {
-        let open = |p: &Process| {
-            (
-                p.pid,
-                proc::of(p.pid)
-                    .first_descriptors(MAX_DESCRIPTORS)
-                    .unwrap_or_default(),
-            )
+    fn open_files(&self) -> Vec<(i32, Vec<Descriptor>)> {
+        let open = |pid| {
+            proc::of(pid)
+                .first_descriptors(MAX_DESCRIPTORS)
+                .unwrap_or_default()
         };
-        self.processes.iter().take(MAX_PROCESSES).map(open)
+        self.processes
+            .iter()
+            .map(|p| (p.pid, open(p.pid)))
+            .collect()
     }
 
-    /// Counts the new requests. Returns the number of error lines, if no access log can show more.
-    fn read(&mut self, now: Instant) -> usize {
-        let mut services = lock(&SERVICES);
-        let shared = services.entry(self.name().into()).or_default();
-        let journal = std::mem::take(&mut shared.lines);
-        let output = std::mem::take(&mut shared.output);
-        let needs_errors = self.is_worker || shared.proxy.is_some() && !shared.has_requests;
-        drop(services);
+    /// Passes on the requests, connections and errors that Hale has not caused itself.
+    fn read_clients(&mut self) {
+        let probes = self.sockets.count_own_connections();
+        let lines = lock(&self.service.lines).replace(String::new());
+        let news = self
+            .reader
+            .read(&lines.unwrap_or_default(), probes, self.is_worker);
+        let is_probed = self.service.prober.has_sent_within(PROBE_LAG);
 
-        let count = |requests: &mut Requests, text: &str, weight| {
-            let parsed = text
-                .lines()
-                .filter_map(|line| line::parse(line, &self.formats));
-            parsed
-                .map(|request| requests.record(request, weight, now))
-                .count()
-                > 0
-        };
-        for (path, tail) in self.logs.iter_mut().filter(|(_, tail)| tail.is_new()) {
-            let (text, _) = tail.read(path).unwrap_or_default();
-            tail.note(&text, count(&mut self.requests, &text, 0.0));
-            self.requests.learn();
+        // An engine forwards a probe from a port of its own, so only its number and size are known.
+        let mut connections = std::mem::take(&mut self.sockets.closed);
+        if !self.sockets.network.is_own() {
+            self.unclosed_probes = probes + if is_probed { self.unclosed_probes } else { 0 };
+            while let Some(at) = (0..connections.len()).min_by_key(|at| connections[*at].bytes[0])
+                && self.unclosed_probes > 0
+            {
+                connections.remove(at);
+                self.unclosed_probes -= 1;
+            }
         }
-        let errors_in = |text: &str| match needs_errors {
-            true => text.lines().filter(|line| worker::is_error(line)).count(),
-            false => 0,
-        };
-        let is_request =
-            |text: &str| line::is_own(text) || line::parse(text, &self.formats).is_some();
-        let mut errors = errors_in(&journal);
-        self.names_probes = self.names_probes || line::is_own(&journal);
-        self.flow.take_lines(&journal, is_request);
-        self.flow.take_lines(&output, is_request);
-        count(&mut self.requests, &journal, 1.0);
-        for (path, tail) in &mut self.logs {
-            let (text, weight) = tail.read(path).unwrap_or_default();
-            tail.note(&text, count(&mut self.requests, &text, weight));
-            errors += errors_in(&text);
-            self.names_probes = self.names_probes || line::is_own(&text);
-            self.flow.take_lines(&text, is_request);
+
+        if !connections.is_empty() || !news.requests.is_empty() {
+            self.client_at = Some(Instant::now());
         }
-        errors
+        let is_provoked = is_probed && self.client_at.is_none_or(|at| at.elapsed() >= PROBE_LAG);
+        for (is_past, all) in [(true, news.past), (false, news.requests)] {
+            if !all.is_empty() {
+                self.take(Input::Requests { is_past, all });
+            }
+        }
+        if !connections.is_empty() {
+            self.take(Input::Connections(connections));
+        }
+        if !news.errors.is_empty() && !is_provoked {
+            self.take(Input::Errors(news.errors));
+        }
+    }
+
+    fn observe_work(&self) {
+        if self.is_worker {
+            let why = "it leaves its input unread, and all its threads wait for a lock";
+            let deadlock =
+                (self.is_locked() == Ok(true)).then(|| Failure::new(FailureKind::Deadlock, why));
+            self.take(Input::Observed(Observation::new(
+                Source::Deadlock,
+                "",
+                deadlock,
+            )));
+        }
+        if self.queues.is_linked {
+            let stall = self.queues.backlog.failure();
+            self.take(Input::Observed(Observation::new(Source::Queue, "", stall)));
+        }
     }
 
     /// Returns whether it has unread input, and no thread that could ever read it.
@@ -347,33 +271,22 @@ impl Watch {
                 return Ok(false);
             }
         }
-        let sockets = BTreeSet::from_iter(
-            self.open_files()
-                .flat_map(|(_, open)| open)
-                .filter_map(|fd| fd.socket_inode()),
-        );
-        Ok(!sockets.is_empty()
-            && net::tcp()?
-                .iter()
-                .any(|socket| socket.rx_queue > 0 && sockets.contains(&socket.inode)))
-    }
 
-    /// Judges how long the probe of `GET /` took, while clients request it too and the log has no
-    /// durations.
-    fn time(&mut self) {
-        let now = Instant::now();
-        let is_wanted = !self.requests.has_durations
-            && self.requests.rates.requests > 0.0
-            && self.requests.serves(line::route("GET", "/"), now)
-            && !self.requests.is_in_doubt(now, None);
-        let port = self.web.map(|address| address.port());
-        let took = port.and_then(|port| answers::take_duration(self.name(), port));
-
-        let timing = &mut self.timing;
-        if let Some(took) = took.filter(|_| is_wanted || timing.slow.0 > 0) {
-            let seconds = took.as_secs_f32();
-            let is_slow = is_slow(seconds, *timing.usual.get_or_insert(seconds));
-            timing.slow = (if is_slow { timing.slow.0 + 1 } else { 0 }, seconds);
-        }
+        let open = self.open_files().into_iter().flat_map(|(_, open)| open);
+        let sockets = BTreeSet::from_iter(open.filter_map(|fd| fd.socket_inode()));
+        let has_input =
+            |socket: &net::TcpSocket| socket.rx_queue > 0 && sockets.contains(&socket.inode);
+        Ok(!sockets.is_empty() && net::tcp()?.iter().any(has_input))
     }
+}
+
+/// Returns the routes that Hale's probes and the service's checks request.
+fn own_routes(target: &Target) -> Vec<u32> {
+    let checked = configured::probes(target)
+        .into_iter()
+        .filter_map(|probe| match probe {
+            Probe::Http(request) => Some(line::route("GET", request.url().as_str())),
+            _ => None,
+        });
+    checked.chain([line::route("GET", "/")]).collect()
 }

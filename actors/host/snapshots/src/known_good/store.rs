@@ -69,6 +69,7 @@ struct Entry {
     mask: Arc<mask::Cache>,
     failed_fix_at: Option<Timestamp>,
     has_failing_client: bool,
+    served_at: Option<Timestamp>,
     usual_memory: Option<u64>,
     deploy: Option<Announced>,
     bar: Option<Bar>,
@@ -145,6 +146,13 @@ impl Store {
     pub fn set_failing_client(&self, service: &ServiceName, is_failing: bool) {
         if let Some(entry) = lock(&self.0.services).get_mut(&key(service)) {
             entry.has_failing_client = is_failing;
+        }
+    }
+
+    /// Records when a service last served a client.
+    pub fn set_served(&self, service: &ServiceName, at: Option<Timestamp>) {
+        if let Some(entry) = lock(&self.0.services).get_mut(&key(service)) {
+            entry.served_at = at;
         }
     }
 

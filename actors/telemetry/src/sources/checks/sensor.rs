@@ -5,6 +5,7 @@ use crate::config::CheckConfig;
 use crate::sensors::status::Status;
 use crate::sensors::{Found, Sensor, attributed, event, program};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, SourceStatus, Timestamp};
+use hale_monitor::{Observation, Source};
 use std::any::Any;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -144,6 +145,7 @@ impl Check {
         if matches!(state, State::Warning | State::Critical) {
             self.due = Instant::now() + soon;
         }
+        self.observe(state, found);
         let (number, level) = match state {
             State::Ok => (0.0, None),
             State::Warning => (1.0, Some(Level::Warning)),
@@ -159,6 +161,24 @@ impl Check {
         found.samples.push(of(state.harm(Harm::High)));
         if let Some(level) = level {
             found.events.push(self.event(at, level, cause, &line));
+        }
+    }
+
+    fn observe(&self, state: State, found: &mut Found) {
+        let (Some(service), name) = (&self.config.service, &self.config.name) else {
+            return;
+        };
+        let why = Some(format!("its check {name} fails"));
+        match state {
+            State::Ok => found.observe(service, Source::Sensor, name, None),
+            State::Warning => found.observe(service, Source::Warning, name, why),
+            State::Critical => found.observe(service, Source::Sensor, name, why),
+            // One timeout does not end a failure.
+            State::Unknown if self.was_late => {}
+            State::Unknown => {
+                let unknown = Observation::unknown(Source::Sensor, name);
+                found.observations.push((service.clone(), unknown));
+            }
         }
     }
 

@@ -6,7 +6,8 @@ use super::ClientsConfig;
 use crate::config::{QUICK_INTERVAL, RedisConfig};
 use crate::sensors::{Found, Hint, Sensor, event};
 use hale_model::{EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp};
-use hale_services::served::{self, CHECK_SUFFIX, Closings, RedisServer, Watch};
+use hale_services::Monitoring;
+use hale_services::served::{CHECK_SUFFIX, Closings, RedisServer, Watch};
 use memory::Memory;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ pub(super) const NAME: &str = "clients";
 pub(super) struct Clients {
     services: Vec<ClientsConfig>,
     redis: Vec<RedisConfig>,
+    monitoring: Monitoring,
     watches: BTreeMap<ServiceName, Watch>,
     closings: Closings,
     memory: Memory,
@@ -34,11 +36,13 @@ impl Clients {
     pub(super) async fn start(
         services: Vec<ClientsConfig>,
         redis: Vec<RedisConfig>,
+        monitoring: Monitoring,
         directory: Option<&Path>,
     ) -> Self {
         Self {
             services,
             redis,
+            monitoring,
             closings: Closings::default(),
             memory: Memory::load(directory).await,
             watches: BTreeMap::new(),
@@ -55,7 +59,7 @@ impl Clients {
             let mut watch = self
                 .watches
                 .remove(&config.service)
-                .unwrap_or_else(|| self.memory.watch(&config.service));
+                .unwrap_or_else(|| self.memory.watch(&self.monitoring, &config.service));
             if watch.target.settings != config.settings {
                 watch.target.settings.clone_from(&config.settings);
             }
@@ -64,7 +68,7 @@ impl Clients {
             if status.is_some() {
                 self.statuses.clear();
                 // A check program knows better when a worker has stalled.
-                watch.flow.brokers = config.sensors.is_empty().then(|| self.brokers());
+                watch.brokers = config.sensors.is_empty().then(|| self.brokers());
             }
             prepared.push((config.service.clone(), watch, status));
         }
@@ -112,7 +116,7 @@ impl Clients {
             .values()
             .any(|proxy| proxy.upstream.as_deref() == Some(name) && proxy.has_access_log());
         let coverage = watch.coverage(&config.sensors, is_proxied);
-        coverage.clone().publish(name);
+        self.monitoring.service(name).publish(coverage.clone());
         SourceStatus::working(NAME, name).with_detail(&coverage.to_string())
     }
 }
@@ -157,10 +161,12 @@ impl Sensor for Clients {
         };
         for config in &self.services {
             let service = &config.service;
-            let (label, failure) = (
-                format!("{service}{CHECK_SUFFIX}"),
-                served::failure(service.as_str()),
-            );
+            let label = format!("{service}{CHECK_SUFFIX}");
+
+            // The runtime and the checks have their own events.
+            let report = self.monitoring.report(service.as_str());
+            let finding = report.fault_of_clients().filter(|_| !report.is_down());
+            let failure = finding.map(|finding| finding.failure.clone());
             self.reported
                 .extend(failure.as_ref().map(|_| service.clone()));
             if self.reported.contains(service) {

@@ -6,10 +6,13 @@ use crate::sensors::{Found, Hint, Sensor, now};
 use hale_host::container::{self, Container, Health, Reference, State};
 use hale_host::{ReadError, proc};
 use hale_model::{Harm, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp};
+use hale_monitor::Source;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+/// A container keeps its service under another name.
+const SUBJECT: &str = "its container";
 /// Bounds for the poll interval, whatever the collection interval.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -90,7 +93,11 @@ impl Containers {
                 }
                 Err(error) => SourceStatus::failing("containers", name, &error.to_string()),
             });
-            let Ok(container) = result else { continue };
+            let Ok(container) = result else {
+                let why = "its container did not run at the last reading".to_owned();
+                found.observe(service, Source::Stopped, SUBJECT, Some(why));
+                continue;
+            };
             let history = self.histories.entry(service.clone()).or_default();
             let fault = history.update(container, watched.keep_running, polled_at);
             let fault = fault.filter(|_| !(watched.may_exit && container.has_finished()));
@@ -98,6 +105,16 @@ impl Containers {
                 .events
                 .extend(fault.map(|f| f.event(at, watched, container)));
             let is_up = container.is_up() && fault.is_none();
+            let (source, why) = match fault {
+                Some(_) => (Source::Runtime, Some("its container has failed")),
+                None if is_up => (Source::Runtime, None),
+                None => (
+                    Source::Stopped,
+                    Some("its container did not run at the last reading"),
+                ),
+            };
+            found.observe(service, source, SUBJECT, why.map(str::to_owned));
+
             // The event decides what is a fault, so these have no baseline.
             for (metric, value) in [
                 ("process.container_up", f64::from(u8::from(is_up))),

@@ -7,6 +7,8 @@ use crate::sensors::{Found, Hint, Sensor, event};
 use hale_model::{
     EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceState, SourceStatus, Timestamp,
 };
+use hale_monitor::{Input, Observation, Source, Standing};
+use hale_services::Monitoring;
 use hale_services::health::{Attempt, Failure, FailureKind, Unfit};
 use std::any::Any;
 use std::sync::LazyLock;
@@ -38,6 +40,7 @@ fn runtime() -> Handle {
 #[derive(Debug)]
 pub struct Health {
     checks: Vec<Check>,
+    monitoring: Monitoring,
 }
 
 #[derive(Debug, Clone)]
@@ -48,7 +51,7 @@ struct Check {
     /// It is failing while the check cannot work as configured.
     status: Status,
     timeout: Duration,
-    /// The expected time between probes.
+    /// The time between probes.
     interval: Duration,
     /// The minimum time between probes.
     pause: Duration,
@@ -56,7 +59,8 @@ struct Check {
     /// When an extra cycle may repeat a check that passes.
     quick_due: Instant,
     failure_threshold: u32,
-    failures: u32,
+    /// What the monitor has made of its last result.
+    standing: Standing,
 }
 
 impl Health {
@@ -84,7 +88,7 @@ impl Health {
                 due: Instant::now(),
                 quick_due: Instant::now(),
                 failure_threshold: config.failures.max(1),
-                failures: 0,
+                standing: Standing::Clear,
             })
         };
         let checks = configs
@@ -92,7 +96,16 @@ impl Health {
             .enumerate()
             .map(check)
             .collect::<Result<_, Error>>()?;
-        Ok(Self { checks })
+        Ok(Self {
+            checks,
+            monitoring: Monitoring::default(),
+        })
+    }
+
+    /// Makes it report to a node's monitors, in place of its own.
+    #[must_use]
+    pub fn reporting_to(self, monitoring: Monitoring) -> Self {
+        Self { monitoring, ..self }
     }
 
     async fn run(&mut self, at: Timestamp, is_due: impl Fn(&Check, Instant) -> bool) -> Found {
@@ -104,14 +117,15 @@ impl Health {
             }
             check.due = now + check.pause;
             check.quick_due = now + check.interval.mul_f64(0.9);
-            let check = check.clone();
-            running.spawn_on(async move { (i, check.run().await) }, &runtime());
+            let (check, monitoring) = (check.clone(), self.monitoring.clone());
+            running.spawn_on(async move { (i, check.run(&monitoring).await) }, &runtime());
         }
         let mut found = Found::default();
         while let Some(done) = running.join_next().await {
             if let Ok((i, (result, elapsed))) = done
                 && let Some(check) = self.checks.get_mut(i)
             {
+                check.observe(&self.monitoring, result.as_ref().err());
                 check.report(at, result, elapsed, &mut found);
             }
         }
@@ -123,13 +137,6 @@ impl Health {
             .retain(|status| status.state == SourceState::Failing);
         if found.status.is_empty() {
             found.status.push(SourceStatus::working(NAME, ""));
-        }
-        for Check { service, .. } in &self.checks {
-            let is_down = self
-                .checks
-                .iter()
-                .any(|c| c.service == *service && c.failures > 0);
-            hale_services::served::set_down(service.as_str(), is_down);
         }
         found.is_unconfirmed = self.checks.iter().any(Check::is_unconfirmed);
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
@@ -146,22 +153,23 @@ impl Sensor for Health {
     /// Runs the checks between 2 regular cycles. A first failure is confirmed whatever the check's
     /// interval, and a check that passes is not repeated for every wake-up.
     async fn read_quick(&mut self, at: Timestamp, _hint: Hint) -> Found {
-        let is_due = |check: &Check, now| match check.failures {
-            0 => now >= check.due.max(check.quick_due),
+        let is_due = |check: &Check, now| match check.standing {
+            Standing::Clear => now >= check.due.max(check.quick_due),
             _ => now >= check.due || check.is_unconfirmed(),
         };
         self.run(at, is_due).await
     }
 
-    /// Continues the failure count of each check that still has the same target.
+    /// Continues the state of each check that still has the same target.
     fn inherit(&mut self, previous: &mut dyn Any) {
         let Some(previous) = previous.downcast_ref::<Self>() else {
             return;
         };
+        self.monitoring = previous.monitoring.clone();
         for check in &mut self.checks {
             let is_same = |old: &&Check| old.service == check.service && old.probe == check.probe;
             if let Some(old) = previous.checks.iter().find(is_same) {
-                check.failures = old.failures;
+                check.standing = old.standing;
                 if check.label == old.label {
                     check.status = old.status.clone();
                 }
@@ -172,22 +180,34 @@ impl Sensor for Health {
 
 impl Check {
     fn is_unconfirmed(&self) -> bool {
-        (1..self.failure_threshold).contains(&self.failures)
+        self.standing == Standing::Suspected
     }
 
-    async fn run(&self) -> (Result<Option<Unfit>, Failure>, Duration) {
+    async fn run(&self, monitoring: &Monitoring) -> (Result<Option<Unfit>, Failure>, Duration) {
         let started_at = Instant::now();
         let attempt = Attempt {
             timeout: self.timeout,
             reads_body: false,
         };
-        (self.probe.monitor(attempt).await, started_at.elapsed())
+        let result = match self.probe.monitor(attempt).await {
+            Ok(None) => Box::pin(monitoring.check_site(&self.probe, attempt))
+                .await
+                .map(|()| None),
+            other => other,
+        };
+        (result, started_at.elapsed())
     }
 
-    /// Returns the number of cycles that a probe has spanned, each of which counts as a failure.
-    fn cycles_in(&self, elapsed: Duration) -> u32 {
-        let cycles = elapsed.as_millis() / self.interval.as_millis().max(1);
-        u32::try_from(cycles).unwrap_or(u32::MAX).max(1)
+    fn observe(&mut self, monitoring: &Monitoring, failure: Option<&Failure>) {
+        let source = match self.probe {
+            Probe::Http(_) => Source::Url,
+            _ => Source::Check,
+        };
+        let observation = Observation {
+            threshold: Some(self.failure_threshold),
+            ..Observation::new(source, &self.label, failure.cloned())
+        };
+        self.standing = monitoring.take(self.service.as_str(), Input::Observed(observation));
     }
 
     fn report(
@@ -220,7 +240,6 @@ impl Check {
             Ok(Some(Unfit { problem, .. })) => {
                 let cause = format!("{problem}. Meanwhile, Hale checks only the port");
                 self.status.set(Some(cause));
-                self.failures = 0;
                 found.samples.push(up.of(&self.service));
                 return;
             }
@@ -242,24 +261,21 @@ impl Check {
         found
             .samples
             .extend([up.of(&self.service), latency.of(&self.service)]);
-        match result {
-            Ok(_) => self.failures = 0,
-            Err(why) => {
-                self.failures = self.failures.saturating_add(self.cycles_in(elapsed));
-                if self.failures >= self.failure_threshold {
-                    let (label, service) = (self.label.as_str(), &self.service);
-                    let message =
-                        format!("health check {label} of {service} fails: {}", why.message);
-                    let kind = EventKind::HealthCheckFailed;
-                    let event = event(at, kind, Some(service), Level::Error, &message, label);
-                    let event = event.with("check", label).with("service", service.as_str());
-                    let event = event
-                        .with("cause", why.kind.name())
-                        .with("target", self.probe.target())
-                        .with("status", why.status);
-                    found.events.push(event.with("response", why.response));
-                }
-            }
+
+        if let Some(why) = result
+            .err()
+            .filter(|_| self.standing == Standing::Confirmed)
+        {
+            let (label, service) = (self.label.as_str(), &self.service);
+            let message = format!("health check {label} of {service} fails: {}", why.message);
+            let kind = EventKind::HealthCheckFailed;
+            let event = event(at, kind, Some(service), Level::Error, &message, label);
+            let event = event.with("check", label).with("service", service.as_str());
+            let event = event
+                .with("cause", why.kind.name())
+                .with("target", self.probe.target())
+                .with("status", why.status);
+            found.events.push(event.with("response", why.response));
         }
     }
 }

@@ -255,6 +255,9 @@ impl Units {
             if let Some(service) = service {
                 found.samples.extend(unit.samples(service));
             }
+            if let Some(service) = service.filter(|_| self.is_monitored(&unit.id)) {
+                unit.observe(service, &mut found);
+            }
             let is_failed = failed.contains(&unit.id) || unit.down.is_some();
             if is_failed && !found.events.iter().any(|e| e.origin == unit.id) {
                 let output = self.outputs.get(&unit.id).cloned().flatten();

@@ -23,7 +23,7 @@ pub(super) async fn check(config: Option<&Config>, node: &Node) -> Vec<Finding> 
         }
         (Err(_), None) => without_config(),
         (Err(_), Some(Config { telemetry, .. })) => {
-            let mut findings = judge(&Box::pin(read_once(telemetry)).await);
+            let mut findings = judge(&Box::pin(read_once(telemetry, &Default::default())).await);
             findings.extend(left_to_the_node(telemetry));
             findings
         }

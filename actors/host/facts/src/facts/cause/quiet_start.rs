@@ -6,7 +6,6 @@ use crate::startup::quiet;
 use hale_host::proc::{self, Process, net};
 use hale_host::sockets::requests::MIN_EPHEMERAL_PORT;
 use hale_host::{Properties, ReadError, blocking, time};
-use hale_services::health::answers;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
@@ -25,9 +24,9 @@ pub(super) async fn read(facts: &Facts, evidence: &Evidence) -> Option<Duration>
     let processes = proc::existing(&pids).ok()?;
     let age = processes.iter().map(Process::elapsed).max()?;
     let started_at = time::timestamp(SystemTime::now()).minus(age);
-    let name = facts.target().text("name")?;
+    let report = facts.report();
     let has_not_worked =
-        quiet::awaits_first_pass(name, snapshot, started_at) || answers::awaits_first_answer(name);
+        quiet::awaits_first_pass(&report, snapshot, started_at) || report.awaits_first_answer;
     if age >= allowance || !has_not_worked {
         return None;
     }

@@ -5,7 +5,6 @@ use super::plan::Planner;
 use crate::facts::cause::Kind as Cause;
 use hale_model::change::{Part, State};
 use hale_model::pattern::Pattern;
-use hale_services::served;
 use hale_snapshots::blame::{self, Fault, Suspect};
 use hale_snapshots::known_good::tree;
 use hale_snapshots::safety::{Question, Safety};
@@ -84,7 +83,7 @@ impl Planner<'_> {
             other.map(|name| format!("{name} works with the same change")),
         );
 
-        let recent = served::recent(self.service.as_str());
+        let recent = fault.served_percent;
         let served = recent.filter(|percent| *percent > 0 && has_settled && fault.is_running);
         safety.objects(Question::Failure, objection(fault, tied, served));
         if fault.may_serve && recent.is_none() {

@@ -145,6 +145,7 @@ pub(super) async fn observe(
     ) || health
         .is_some_and(|health| health.is_up || health.status.is_some_and(|status| status < 500));
     Ok(Fault {
+        served_percent: facts.report().served_percent,
         may_serve: is_running && is_failing && is_answer,
         is_provokable: is_running
             && matches!(

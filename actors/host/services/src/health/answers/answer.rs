@@ -4,6 +4,7 @@
 
 use super::protocols::wrong;
 use crate::health::{Failure, FailureKind};
+use hale_monitor::Source;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,17 +50,6 @@ pub(super) struct Chain {
     pub(super) covers_name: bool,
 }
 
-/// How much a difference says.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Severity {
-    /// It is an outage only if other evidence agrees.
-    Deviation,
-    /// It is an outage, but someone may have meant it.
-    Suspect,
-    /// It is an outage for as long as it lasts.
-    Fault,
-}
-
 impl Answer {
     /// Returns whether it asks for a login or for fewer requests. Further ones could lock out the
     /// host's own clients.
@@ -73,7 +63,7 @@ impl Answer {
     }
 
     /// Returns how it is worse than the usual answer. If `is_site`, the front page must exist.
-    pub(super) fn compare(&self, usual: &Self, is_site: bool) -> Option<(Severity, Failure)> {
+    pub(super) fn compare(&self, usual: &Self, is_site: bool) -> Option<(Source, Failure)> {
         let chains = self.chain.as_ref().zip(usual.chain.as_ref());
         if let Some(found) = chains.and_then(|(chain, usual)| chain.compare(usual)) {
             return Some(found);
@@ -89,10 +79,10 @@ impl Answer {
 
         Some(
             if !is_web && usual.chain.is_some() && self.chain.is_none() {
-                (Severity::Suspect, wrong("it no longer offers STARTTLS"))
+                (Source::SuspectAnswer, wrong("it no longer offers STARTTLS"))
             } else if let Some(name) = self.leads_to.as_ref().filter(|_| self.is_dead_end) {
                 let message = format!("it redirects to {name}, which does not resolve");
-                (Severity::Suspect, wrong(message))
+                (Source::SuspectAnswer, wrong(message))
             } else if let Some(status) = new_error {
                 let message = format!("it answers with HTTP status {status}");
                 let failure = Failure {
@@ -102,14 +92,14 @@ impl Answer {
 
                 // Only a site's front page must exist.
                 match is_site {
-                    true => (Severity::Suspect, failure),
-                    false => (Severity::Deviation, failure),
+                    true => (Source::SuspectAnswer, failure),
+                    false => (Source::ChangedAnswer, failure),
                 }
             } else if lost_name {
                 let message = "its certificate is no longer valid for its name";
-                (Severity::Deviation, wrong(message))
+                (Source::ChangedAnswer, wrong(message))
             } else if is_blank {
-                (Severity::Deviation, wrong("its front page is blank"))
+                (Source::ChangedAnswer, wrong("its front page is blank"))
             } else {
                 return None;
             },
@@ -118,29 +108,29 @@ impl Answer {
 }
 
 impl Chain {
-    fn compare(&self, usual: &Self) -> Option<(Severity, Failure)> {
+    fn compare(&self, usual: &Self) -> Option<(Source, Failure)> {
         let lost_intermediate =
             self.issuer == usual.issuer && usual.has_intermediate && !self.has_intermediate;
 
         Some(if self.is_expired && !usual.is_expired {
             // The clients of a self-signed certificate may never have checked it.
-            let severity = match usual.is_trusted || usual.has_intermediate {
-                true => Severity::Fault,
-                false => Severity::Suspect,
+            let source = match usual.is_trusted || usual.has_intermediate {
+                true => Source::Probe,
+                false => Source::SuspectAnswer,
             };
             let message = "its certificate has expired";
             (
-                severity,
+                source,
                 Failure::new(FailureKind::CertificateExpired, message),
             )
         } else if self.is_trusted {
             return None;
         } else if lost_intermediate {
             let message = "its certificate chain lacks the intermediate certificate";
-            (Severity::Fault, wrong(message))
+            (Source::Probe, wrong(message))
         } else if usual.is_trusted {
             let message = "its certificate chain no longer leads to a trusted authority";
-            (Severity::Suspect, wrong(message))
+            (Source::SuspectAnswer, wrong(message))
         } else {
             return None;
         })
@@ -150,7 +140,7 @@ impl Chain {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Severity::{Deviation, Fault, Suspect};
+    use Source::{ChangedAnswer as Deviation, Probe as Fault, SuspectAnswer as Suspect};
 
     fn usual() -> Answer {
         let chain = Chain {
@@ -168,13 +158,13 @@ mod tests {
         }
     }
 
-    fn after(is_site: bool, change: fn(&mut Answer)) -> Option<Severity> {
+    fn after(is_site: bool, change: fn(&mut Answer)) -> Option<Source> {
         let mut answer = usual();
         change(&mut answer);
         answer.compare(&usual(), is_site).map(|found| found.0)
     }
 
-    fn with_chain(change: fn(&mut Chain)) -> Option<Severity> {
+    fn with_chain(change: fn(&mut Chain)) -> Option<Source> {
         let mut answer = usual();
         change(answer.chain.as_mut().unwrap());
         answer.compare(&usual(), false).map(|found| found.0)

@@ -1,84 +1,81 @@
 //! Keeps what has been learned in a file of the node, so that it outlasts a restart and a reboot.
 
 use super::protocols::Address;
-use super::record::{Knowledge, Record};
-use super::{SERVICES, Service};
+use super::record::Knowledge;
 use hale_model::sync::lock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// A service that the running node has not watched for this long is left out.
+/// A service that has not appeared this long after the node's start is left out.
 const RETENTION_PERIOD: Duration = Duration::from_hours(24);
 
-type Stored = BTreeMap<String, Vec<(Address, Knowledge)>>;
+type Known = Vec<(Address, Knowledge)>;
+type Stored = BTreeMap<String, Known>;
 
-/// The file, and when it was read.
-static FILE: OnceLock<(PathBuf, Instant)> = OnceLock::new();
-/// The content of the file. It is locked during a write.
-static WRITTEN: Mutex<Stored> = Mutex::new(BTreeMap::new());
+/// The usual answers of all services. The default has no file.
+#[derive(Debug, Default)]
+pub(crate) struct Store {
+    /// The file, and when it was read.
+    file: Option<(PathBuf, Instant)>,
+    /// What it should hold, and the services that have asked for theirs.
+    content: Mutex<(Stored, BTreeSet<String>)>,
+    /// What it holds. This is locked during a write.
+    written: Mutex<Stored>,
+}
 
-/// Reads the usual answers from a file, which need not exist, and starts the regular probes.
-pub fn open(file: PathBuf) {
-    let stored = read(&file).unwrap_or_else(|error| {
-        tracing::warn!(%error, file = %file.display(), "failed to read the usual answers; learning them again");
-        Stored::new()
-    });
-
-    for (name, known) in stored.clone() {
-        let records = known.into_iter().map(|(address, knowledge)| {
-            let record = Record {
-                knowledge,
-                ..Record::default()
-            };
-            (address, record)
+impl Store {
+    /// Reads a file, which need not exist.
+    pub(crate) fn open(file: PathBuf) -> Self {
+        let stored = read(&file).unwrap_or_else(|error| {
+            tracing::warn!(%error, file = %file.display(), "failed to read the usual answers; learning them again");
+            Stored::new()
         });
-        lock(&SERVICES)
-            .entry(name)
-            .or_default()
-            .records
-            .extend(records);
+        Self {
+            file: Some((file, Instant::now())),
+            content: Mutex::new((stored.clone(), BTreeSet::new())),
+            written: Mutex::new(stored),
+        }
     }
-    *lock(&WRITTEN) = stored;
-    let _ = FILE.set((file, Instant::now()));
-}
 
-pub(super) fn is_open() -> bool {
-    FILE.get().is_some()
-}
+    pub(super) fn is_open(&self) -> bool {
+        self.file.is_some()
+    }
 
-/// Writes the file if anything has changed. After a failure, the next call tries again. This blocks.
-pub(super) fn save() {
-    let Some((file, opened_at)) = FILE.get() else {
-        return;
-    };
-    let mut written = lock(&WRITTEN);
+    /// Returns what is known of a service.
+    pub(super) fn claim(&self, service: &str) -> Known {
+        let (stored, claimed) = &mut *lock(&self.content);
+        claimed.insert(service.into());
+        stored.get(service).cloned().unwrap_or_default()
+    }
 
-    let mut services = lock(&SERVICES);
-    services
-        .retain(|_, service| service.watched_at.unwrap_or(*opened_at).elapsed() < RETENTION_PERIOD);
-    let all = services
-        .iter()
-        .map(|(name, service)| (name.clone(), known(service)));
-    let current = Stored::from_iter(all.filter(|(_, known)| !known.is_empty()));
-    drop(services);
+    /// Writes the file if anything has changed. After a failure, the next call tries again. This blocks.
+    pub(super) fn save(&self, service: String, known: Known) {
+        let Some((file, opened_at)) = &self.file else {
+            return;
+        };
+        let mut written = lock(&self.written);
 
-    if current != *written {
+        let mut content = lock(&self.content);
+        let (stored, claimed) = &mut *content;
+        let is_young = opened_at.elapsed() < RETENTION_PERIOD;
+        stored.insert(service, known);
+        stored.retain(|name, known| !known.is_empty() && (is_young || claimed.contains(name)));
+        if *stored == *written {
+            return;
+        }
+        let current = stored.clone();
+        drop(content);
+
         match write(file, &current) {
             Ok(()) => *written = current,
             Err(error) => tracing::debug!(%error, "failed to write the usual answers"),
         }
     }
-}
-
-fn known(service: &Service) -> Vec<(Address, Knowledge)> {
-    let records = service.records.iter();
-    let tried = records.filter(|(_, record)| record.knowledge != Knowledge::Untried);
-    Vec::from_iter(tried.map(|(address, record)| (address.clone(), record.knowledge.clone())))
 }
 
 fn read(file: &Path) -> io::Result<Stored> {

@@ -35,13 +35,10 @@ pub(super) struct Survey {
     at: Instant,
     /// Its oldest process. Without one, the service is down.
     pub(super) main: Option<Process>,
-    pids: Vec<i32>,
     /// The inode of each TCP listener, one for each port.
     tcp: BTreeMap<SocketAddr, u64>,
     /// The addresses that may be probed.
     pub(super) open: BTreeMap<Address, Approach>,
-    /// Whether it has any listener.
-    pub(super) listens: bool,
     pub(super) is_store: bool,
     pub(super) is_proxy: bool,
     /// Whether it, or the service to which it forwards, may exit for lack of clients.
@@ -77,7 +74,6 @@ impl Survey {
     ) -> Result<Self, ReadError> {
         let processes = status.main_processes()?;
         let Listeners { mut tcp, udp, held } = status.listeners()?;
-        let has_ports = !tcp.is_empty() || !udp.is_empty();
 
         let programs = processes.iter().map(|process| process.name.as_str());
         let known = programs.filter_map(products::name_of_program);
@@ -121,11 +117,9 @@ impl Survey {
         Ok(Self {
             at: Instant::now(),
             context: Arc::new(context(&open, &processes)),
-            listens: has_ports || !own_unix.is_empty(),
             is_proxy: is_named(products::PROXY_PROGRAMS) || is_named(&roles::WEB_PROXIES),
             is_on_demand: false,
             main: processes.first().cloned(),
-            pids: status.pids,
             tcp,
             open,
             is_store,
@@ -160,26 +154,6 @@ impl Survey {
     pub(super) fn tcp_ports(&self) -> impl Iterator<Item = u16> {
         self.tcp.keys().map(SocketAddr::port)
     }
-
-    /// Returns the process outside the service that listens on one of its former addresses, if that
-    /// runs the same program or has left it without any. A port may also be handed over. This blocks.
-    pub(super) fn stray(&self, address: SocketAddr) -> Option<Process> {
-        let socket = net::listener(address).ok()??;
-        let holders = net::holders(&[socket]).ok()?;
-        if holders
-            .iter()
-            .any(|pid| *pid == 1 || self.pids.contains(pid))
-        {
-            return None;
-        }
-
-        let stray = proc::existing(&holders).ok()?.into_iter().next()?;
-        let is_same_program = self
-            .main
-            .as_ref()
-            .is_some_and(|main| main.name == stray.name);
-        (is_same_program || !self.listens).then_some(stray)
-    }
 }
 
 fn context(open: &BTreeMap<Address, Approach>, processes: &[Process]) -> Context {
@@ -212,24 +186,4 @@ fn may_speak_http<'a>(socket: &Path, all: impl Iterator<Item = &'a PathBuf>) -> 
     !FOREIGN_SOCKETS.iter().any(|part| name.contains(part))
         && own.is_some()
         && all.filter(|other| identity(other) == own).count() == 1
-}
-
-#[cfg(test)]
-impl Survey {
-    /// Returns the survey of a service that has run since the boot.
-    pub(super) fn of_ports(ports: &[u16], is_store: bool) -> Self {
-        let socket = |port: &u16| (SocketAddr::from(([127, 0, 0, 1], *port)), 0);
-        Self {
-            at: Instant::now(),
-            main: Some(Process::default()),
-            pids: vec![],
-            tcp: ports.iter().map(socket).collect(),
-            open: BTreeMap::new(),
-            listens: true,
-            is_store,
-            is_proxy: false,
-            is_on_demand: false,
-            context: Arc::default(),
-        }
-    }
 }

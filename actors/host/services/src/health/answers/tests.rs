@@ -1,10 +1,13 @@
 //! Probes of small servers whose behavior each test switches.
 
-use super::answer::Severity;
+use super::ports::Approach;
+use super::protocols::{Protocol, Question};
 use super::record::Knowledge;
+use super::visit::Visit;
 use super::*;
 use crate::health::FailureKind;
 use crate::health::response::Stream;
+use hale_monitor::Source;
 use rustls::pki_types::PrivateKeyDer;
 use std::net::SocketAddr;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -22,6 +25,7 @@ struct Mock {
     address: SocketAddr,
     script: Arc<Mutex<Script>>,
     heard: Arc<Mutex<Vec<String>>>,
+    prober: Prober,
 }
 
 fn acceptor() -> TlsAcceptor {
@@ -42,6 +46,7 @@ impl Mock {
             address: listener.local_addr().unwrap(),
             script: Arc::new(Mutex::new(script)),
             heard: Arc::default(),
+            prober: Prober::default(),
         };
         let own = mock.clone();
         tokio::spawn(async move {
@@ -89,10 +94,9 @@ impl Mock {
 
     fn visit(&self) -> Visit {
         Visit {
-            service: format!("mock-{}", self.address.port()),
+            prober: self.prober.clone(),
             address: Address::Tcp(self.address),
             context: Arc::default(),
-            is_site: false,
         }
     }
 
@@ -106,21 +110,21 @@ impl Mock {
         visit.record(|record| record.proven().map(|(question, _)| question.to_string()))
     }
 
-    async fn ask(&self) -> Option<(Severity, FailureKind)> {
+    async fn ask(&self) -> Option<(Source, FailureKind)> {
         Box::pin(self.visit().ask(PATIENCE)).await;
         let trouble = self.visit().record(|record| record.trouble.clone());
-        trouble.map(|trouble| (trouble.severity, trouble.failure.kind))
+        trouble.map(|trouble| (trouble.source, trouble.failure.kind))
     }
 }
 
 const PAGE: (&str, &str) = ("\r", "HTTP/1.1 200 OK\r\n\r\n<p>Welcome</p>");
-const WRONG: Option<(Severity, FailureKind)> = Some((Severity::Fault, FailureKind::WrongAnswer));
-const NO_TLS: Option<(Severity, FailureKind)> = Some((Severity::Fault, FailureKind::Handshake));
+const WRONG: Option<(Source, FailureKind)> = Some((Source::Probe, FailureKind::WrongAnswer));
+const NO_TLS: Option<(Source, FailureKind)> = Some((Source::Probe, FailureKind::Handshake));
 
 #[tokio::test]
 async fn a_deploy_may_change_the_page_but_not_break_it() {
-    let erroring = Some((Severity::Fault, FailureKind::HttpStatus));
-    let missing = Some((Severity::Deviation, FailureKind::HttpStatus));
+    let erroring = Some((Source::Probe, FailureKind::HttpStatus));
+    let missing = Some((Source::ChangedAnswer, FailureKind::HttpStatus));
     let mock = Mock::start(vec![PAGE]).await;
     assert_eq!(mock.learn().await.as_deref(), Some("HTTP"));
 
@@ -164,7 +168,7 @@ async fn a_port_may_switch_to_https_but_not_fall_back() {
     mock.learn().await.unwrap();
     mock.change(vec![("", "<TLS>")]);
     assert_eq!(mock.ask().await, None);
-    assert!(proven(&mock.visit().service)[0].1.starts_with("HTTPS at"));
+    assert!(mock.prober.proven()[0].1.starts_with("HTTPS at"));
 
     mock.change(vec![("", "HTTP/1.1 400 X\r\n\r\n")]);
     assert_eq!(mock.ask().await, NO_TLS);
@@ -204,13 +208,13 @@ async fn a_mail_server_must_keep_what_it_offered_and_is_sent_no_recipient() {
     let mock = Mock::start(script.clone()).await;
     assert_eq!(mock.learn().await.as_deref(), Some("SMTP"));
 
-    let suspect = Some((Severity::Suspect, FailureKind::WrongAnswer));
+    let suspect = Some((Source::SuspectAnswer, FailureKind::WrongAnswer));
     for (change, expected) in [
         (("", "220 another banner\r\n"), None),
         (("", "554 no service\r\n"), WRONG),
         (
             ("", "421 too many\r\n"),
-            Some((Severity::Fault, FailureKind::Rejected)),
+            Some((Source::Probe, FailureKind::Rejected)),
         ),
         (("STARTTLS", "454 TLS not available\r\n"), NO_TLS),
         (("EHLO", "250 mail.example\r\n"), suspect),
@@ -286,10 +290,9 @@ async fn a_resolver_fails_once_it_cannot_answer_what_it_could() {
     const NXDOMAIN: u8 = 3;
     let server = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let visit = Visit {
-        service: "mock-resolver".into(),
+        prober: Prober::default(),
         address: Address::Udp(server.local_addr().unwrap()),
         context: Arc::default(),
-        is_site: false,
     };
     let code = Arc::new(Mutex::new(0));
     let shared = Arc::clone(&code);
@@ -341,10 +344,9 @@ async fn a_resolver_fails_once_only_its_cache_answers() {
     const NXDOMAIN: u8 = 3;
     let server = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let visit = Visit {
-        service: "mock-forwarder".into(),
+        prober: Prober::default(),
         address: Address::Udp(server.local_addr().unwrap()),
         context: Arc::default(),
-        is_site: false,
     };
     let has_upstream = Arc::new(Mutex::new(true));
     let shared = Arc::clone(&has_upstream);
@@ -369,89 +371,5 @@ async fn a_resolver_fails_once_only_its_cache_answers() {
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
         Box::pin(visit.ask(PATIENCE)).await;
         assert_eq!(visit.record(|record| record.failure().is_none()), works);
-    }
-}
-
-#[test]
-fn a_hang_leads_to_a_restart_only_if_no_other_address_may_serve() {
-    use FailureKind::{Timeout, WrongAnswer};
-    // The service listens on its main port 1, and on 2. A port is absent if it has no probe.
-    for (probes, is_store, expected) in [
-        (&[(1, false), (2, false)][..], false, Timeout),
-        (&[(1, false)], false, Timeout),
-        (&[(1, false), (2, true)], false, WrongAnswer),
-        (&[(2, false)], false, WrongAnswer),
-        (&[(1, false), (2, false)], true, WrongAnswer),
-    ] {
-        let mut service = Service::default();
-        service.settings.port = Some(1);
-        service.survey = Some(Arc::new(Survey::of_ports(&[1, 2], is_store)));
-
-        for (port, passes) in probes {
-            let address = Address::Tcp(([127, 0, 0, 1], *port).into());
-            let record = service.records.entry(address).or_default();
-            record.pass(
-                Question::new(Protocol::Http, false),
-                Default::default(),
-                false,
-            );
-            if !passes {
-                let now = Instant::now();
-                record.differ((Severity::Fault, Failure::timeout(PATIENCE)), now, now);
-            }
-        }
-        let kind = service.failure(|_| true, false).map(|failure| failure.kind);
-        assert_eq!(kind, Some(expected), "{probes:?} {is_store}");
-    }
-}
-
-#[test]
-fn neither_a_maintenance_page_nor_a_dropped_probe_beside_served_clients_leads_to_a_restart() {
-    use FailureKind::{HttpStatus, Reset, WrongAnswer};
-    for (kind, status, serves_clients, expected) in [
-        (HttpStatus, Some(500), false, HttpStatus),
-        (HttpStatus, Some(503), false, WrongAnswer),
-        (Reset, None, false, Reset),
-        (Reset, None, true, WrongAnswer),
-    ] {
-        let mut service = Service::default();
-        service.settings.port = Some(1);
-        service.survey = Some(Arc::new(Survey::of_ports(&[1], false)));
-        let address = Address::Tcp(([127, 0, 0, 1], 1).into());
-        let record = service.records.entry(address).or_default();
-        let question = Question::new(Protocol::Http, false);
-        record.pass(question, Default::default(), false);
-
-        let mut failure = Failure::new(kind, "it fails");
-        failure.status = status;
-        record.differ((Severity::Fault, failure), Instant::now(), Instant::now());
-        let found = service.failure(|_| true, serves_clients).unwrap();
-        assert_eq!(found.kind, expected, "{kind:?} {status:?}");
-    }
-}
-
-#[test]
-fn a_closed_port_is_a_deviation_unless_it_was_failing() {
-    for (was_failing, expected) in [(false, Severity::Deviation), (true, Severity::Fault)] {
-        let address = Address::Tcp(([127, 0, 0, 1], 2).into());
-        let mut service = Service::default();
-        let record = service.records.entry(address.clone()).or_default();
-        record.pass(
-            Question::new(Protocol::Pop3, false),
-            Default::default(),
-            false,
-        );
-
-        // The last probe may have met the old process while that stopped.
-        let now = Instant::now();
-        let reset = || (Severity::Fault, Failure::new(FailureKind::Reset, "reset"));
-        record.differ(reset(), now, now);
-        if was_failing {
-            record.differ(reset(), now, now + PATIENCE);
-        }
-
-        service.note_closed(&address, &Survey::of_ports(&[1], false), None, false);
-        let trouble = service.records[&address].trouble.as_ref();
-        assert_eq!(trouble.map(|trouble| trouble.severity), Some(expected));
     }
 }

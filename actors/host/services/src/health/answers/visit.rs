@@ -1,13 +1,13 @@
 //! Learns the usual answer of one address, or compares a new one with it.
 
-use super::answer::{Answer, Severity};
+use super::answer::Answer;
 use super::ports::{self, Approach};
 use super::protocols::{self, Address, Context, Exchange, LOCALHOST, Protocol, Question};
-use super::record::{Knowledge, Record, SUSPECT_PERIOD, TURNED_AWAY_MISSES};
-use super::{names, with_service};
+use super::record::{Knowledge, Record, TURNED_AWAY_MISSES};
+use super::{Prober, names};
 use crate::health::{Failure, FailureKind};
-use crate::served;
 use hale_host::blocking;
+use hale_monitor::{Input, Observation, Source, Standing};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,28 +16,34 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_USUAL_TIME: Duration = Duration::from_millis(1500);
 /// An address that is slow in this many attempts has no cold cache. It is learned as a costly probe.
 const SLOW_ATTEMPTS: u32 = 3;
+/// After this time, plain HTTP in place of TLS is taken to be meant.
+const DOWNGRADE_DELAY: Duration = Duration::from_hours(1);
 /// How many names of the host's sites are tried.
 const MAX_TRIED_NAMES: usize = 2;
 
 #[derive(Debug, Clone)]
 pub(super) struct Visit {
-    pub(super) service: String,
+    pub(super) prober: Prober,
     pub(super) address: Address,
     pub(super) context: Arc<Context>,
-    /// Whether a check with `learn` stands for the address.
-    pub(super) is_site: bool,
 }
 
 impl Visit {
     pub(super) fn record<T>(&self, use_it: impl FnOnce(&mut Record) -> T) -> T {
-        with_service(&self.service, |service| {
-            use_it(service.records.entry(self.address.clone()).or_default())
-        })
+        self.prober
+            .with(|state| use_it(state.records.entry(self.address.clone()).or_default()))
+    }
+
+    fn is_site(&self) -> bool {
+        self.record(|record| record.is_site)
     }
 
     fn exchange(&self, question: Question, usual: Option<Answer>) -> Exchange {
+        self.prober
+            .with(|state| state.sent_at = Some(Instant::now()));
+
         // A site's check may learn before the service's other addresses are known.
-        let context = match self.is_site {
+        let context = match self.is_site() {
             true => Arc::new(Context {
                 names: self.context.names.clone(),
                 ..Context::default()
@@ -81,6 +87,7 @@ impl Visit {
                 record.pass(question, answer, false);
                 record.misses = if turns_away { misses } else { 0 };
             });
+            self.report();
         }
     }
 
@@ -171,7 +178,7 @@ impl Visit {
         let is_refused = result
             .as_ref()
             .is_ok_and(|answer| answer.client_error().is_some());
-        let is_site = self.is_site && (!is_refused || is_configured(&question.name).await);
+        let is_site = self.is_site() && (!is_refused || is_configured(&question.name).await);
 
         // A web server may drop the requests for a site that has been removed on purpose.
         let is_dropped = result.as_ref().is_err_and(|failure| {
@@ -179,11 +186,11 @@ impl Visit {
             question.protocol == Protocol::Http
                 && matches!(failure.kind, Handshake | NotHttp | Reset)
         });
-        let severity = match is_dropped && !is_configured(&question.name).await {
-            true => Severity::Deviation,
-            false => Severity::Fault,
+        let source = match is_dropped && !is_configured(&question.name).await {
+            true => Source::ChangedAnswer,
+            false => Source::Probe,
         };
-        let judged = result.map_err(|failure| (severity, failure));
+        let judged = result.map_err(|failure| (source, failure));
         let judged = judged.and_then(|answer| match answer.compare(&usual, is_site) {
             Some(difference) if !answer.turns_away() => Err(difference),
             // One slow page must not end the regular probes.
@@ -193,20 +200,43 @@ impl Visit {
             }),
         });
 
-        let is_in_fault =
-            served::is_down(&self.service) || served::failure(&self.service).is_some();
+        let is_in_fault = self.prober.feed.report().fault().is_some();
         let now = Instant::now();
+        self.prober.with(|state| state.sent_at = Some(now));
         self.record(|record| {
-            record.asked_at = Some(now);
-            record.is_stale = false;
-            record.took = Some(took);
-            record.is_slow = took > MAX_USUAL_TIME;
+            (record.asked_at, record.is_stale) = (Some(now), false);
             match judged {
                 Ok(answer) => record.pass(question, answer, is_in_fault),
-                Err(difference) => record.differ(difference, began_at, now),
+                Err((source, failure)) => record.differ(source, failure, now),
             }
-            record.age(now, is_in_fault);
         });
+        self.report();
+    }
+
+    /// Gives the monitor the latest result, and learns again if that has become the norm.
+    fn report(&self) {
+        let (earlier, subject, trouble) = self.record(|record| {
+            let question = record.proven().map(|(question, _)| question);
+            let subject = question.map(|question| format!("{question} at {}", self.address));
+            let earlier = std::mem::replace(&mut record.subject, subject.clone());
+            (earlier, subject, record.trouble.clone())
+        });
+        if let Some(earlier) = earlier.filter(|earlier| Some(earlier) != subject.as_ref()) {
+            self.prober.withdraw(earlier);
+        }
+        let Some(subject) = subject else {
+            return;
+        };
+
+        let (source, failure) = trouble.map(|one| (one.source, one.failure)).unzip();
+        let observation = Observation {
+            port: self.address.port(),
+            ..Observation::new(source.unwrap_or(Source::Probe), &subject, failure)
+        };
+        if self.prober.feed.take(Input::Observed(observation)) == Standing::Usual {
+            self.record(Record::forget);
+            self.prober.withdraw(subject);
+        }
     }
 
     /// Returns the answer with TLS in place of plain HTTP, or the reverse, if the server has switched.
@@ -230,8 +260,9 @@ impl Visit {
         // A server may fall back to plain HTTP because it lacks its certificate.
         let is_due = self.record(|record| {
             let has_lasted = record
-                .failure()
-                .is_some_and(|t| t.since.elapsed() >= SUSPECT_PERIOD);
+                .trouble
+                .iter()
+                .any(|t| t.since.elapsed() >= DOWNGRADE_DELAY);
             (has_lasted || !exchange.question.is_tls)
                 && !std::mem::replace(&mut record.has_tried_switch, true)
         });

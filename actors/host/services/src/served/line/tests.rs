@@ -5,7 +5,7 @@ fn parsed(configuration: &str, line: &str) -> Request {
     parse(line, &Format::all_in(configuration)).unwrap_or_else(|| panic!("no request in {line}"))
 }
 
-fn client(address: &str) -> u64 {
+fn client(address: &str) -> u32 {
     parsed("", &format!(r#"{address} "GET / HTTP/1.1" 200 1"#)).client
 }
 

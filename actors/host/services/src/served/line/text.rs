@@ -67,7 +67,7 @@ fn forwarded(line: &str) -> Option<Request> {
     let without_scheme = url.split_once("://").map_or(url, |(_, rest)| rest);
     without_scheme.split('/').next().hash(&mut route);
     Some(Request {
-        route: route.finish(),
+        route: route.finish() as u32,
         ..fields.request()?
     })
 }

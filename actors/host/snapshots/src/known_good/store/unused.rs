@@ -8,7 +8,6 @@ use super::{Entry, MAX_SNAPSHOTS, Store, key};
 use hale_model::change::{Change, ServiceChanges, State};
 use hale_model::sync::lock;
 use hale_model::{ServiceName, Timestamp};
-use hale_services::served;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,6 +16,8 @@ use std::time::Duration;
 const MAX_CLIENT_WAIT: Duration = Duration::from_hours(4 * 24);
 /// Without requests to count, a change has been used if no failure shows within this time.
 const DETECTION_PERIOD: Duration = Duration::from_secs(90);
+/// A service is known to have served a client up to this long after it did.
+const POLL_LAG: Duration = Duration::from_secs(2);
 /// Limit on the changed paths that are remembered.
 const MAX_SUBJECTS: usize = 200;
 
@@ -43,9 +44,8 @@ impl Unused {
             && self.subjects.contains(&change.subject)
     }
 
-    fn has_ended(&self, service: &ServiceName, now: Timestamp) -> bool {
-        let period = now.since(self.loaded_at);
-        now >= self.until || served::has_served_within(service.as_str(), period) == Some(true)
+    fn has_ended(&self, served_at: Option<Timestamp>, now: Timestamp) -> bool {
+        now >= self.until || served_at > Some(self.loaded_at.plus(POLL_LAG))
     }
 }
 
@@ -79,12 +79,12 @@ impl Store {
         let Some((oldest, newest)) = times().min().zip(times().max()) else {
             return;
         };
-        let has_clients = served::has_served_within(service.as_str(), Duration::ZERO).is_some();
 
         self.update(service, |entry| {
             let Some((serial, _)) = entry.snapshots.first() else {
                 return;
             };
+            let has_clients = entry.served_at.is_some();
             let unused = entry.history.unused.get_or_insert_with(|| Unused {
                 serial: *serial,
                 changed_at: oldest,
@@ -111,7 +111,10 @@ impl Store {
     /// Ends the wait if clients have been served since the last change. The service must work now.
     pub fn confirm_use(&self, service: &ServiceName, now: Timestamp) {
         if let Some(entry) = lock(&self.0.services).get_mut(&key(service)) {
-            let ended = entry.history.unused.take_if(|u| u.has_ended(service, now));
+            let ended = entry
+                .history
+                .unused
+                .take_if(|u| u.has_ended(entry.served_at, now));
             entry.is_unsaved |= ended.is_some();
         }
     }

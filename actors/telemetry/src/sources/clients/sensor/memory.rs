@@ -1,6 +1,7 @@
 //! Keeps what the watches have learned across restarts, because many outages begin with a reboot.
 
 use hale_model::ServiceName;
+use hale_services::Monitoring;
 use hale_services::served::{Learned, Watch};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -63,11 +64,9 @@ impl Memory {
     }
 
     /// Returns a new watch, which knows what was stored for its service.
-    pub(super) fn watch(&mut self, service: &ServiceName) -> Watch {
-        let mut watch = Watch::default();
-        watch
-            .flow
-            .resume(self.unclaimed.remove(service).unwrap_or_default());
+    pub(super) fn watch(&mut self, monitoring: &Monitoring, service: &ServiceName) -> Watch {
+        let mut watch = Watch::new(monitoring, service.as_str());
+        watch.resume(self.unclaimed.remove(service).unwrap_or_default());
         watch
     }
 
@@ -82,8 +81,7 @@ impl Memory {
             .retain(|service, _| age < MAX_ABSENCE && !watches.contains_key(service));
 
         let mut stored = self.unclaimed.clone();
-        let learned =
-            |(service, watch): (&ServiceName, &Watch)| (service.clone(), watch.flow.learned());
+        let learned = |(service, watch): (&ServiceName, &Watch)| (service.clone(), watch.learned());
         stored.extend(watches.iter().map(learned));
         // A full or hanging disk must not hold up the polls.
         tokio::task::spawn_blocking(move || {
@@ -107,8 +105,10 @@ mod tests {
             ("{\"ma", "[]"),
         ] {
             std::fs::write(directory.path().join(FILE), text).unwrap();
-            let watch = Memory::load(Some(directory.path())).await.watch(&service);
-            let learned = serde_json::to_value(watch.flow.learned()).unwrap();
+            let watch = Memory::load(Some(directory.path()))
+                .await
+                .watch(&Monitoring::default(), &service);
+            let learned = serde_json::to_value(watch.learned()).unwrap();
             assert_eq!(learned["standing_peers"].to_string(), expected);
         }
     }

@@ -19,6 +19,8 @@ pub(super) struct Sink {
     /// The lines of files that a syslog daemon writes.
     system_log: SystemLog,
     pub(super) router: Router,
+    /// What containers have written.
+    outputs: hale_services::Lines,
 }
 
 /// The state of parsing one file.
@@ -67,6 +69,7 @@ impl Sink {
             folder: Folder::new(limits.templates, limits.events),
             system_log: SystemLog::unselected(syslog::SOURCE, min_level, limits),
             router: Router::default(),
+            outputs: Default::default(),
         }
     }
 
@@ -93,7 +96,7 @@ impl Sink {
         let mut conforms = None;
         let has_envelope = file.unwrapper.unwrap(line, |line| {
             if let Some(service) = container {
-                hale_services::served::take_output(service.as_str(), line);
+                self.outputs.push(service, line);
             }
             let parsed = log_line::parse_with(line, options);
             conforms = (!parsed.continues).then_some(parsed.conforms);
@@ -112,6 +115,7 @@ impl Sink {
         (found.samples, found.events, drops) = self.folder.flush();
         found.drops.merge(&drops);
         found.jobs = self.folder.take_jobs();
+        found.lines.append(&mut self.outputs);
         self.system_log.flush(at, found);
     }
 }

@@ -4,6 +4,7 @@ use crate::sensors::event;
 use hale_host::Properties;
 use hale_host::unit::sockets::{self, Socket};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
+use hale_monitor::Source;
 
 /// The properties that [`parse`] reads.
 pub(super) const PROPERTIES: &str = "Id,ActiveState,Result,NRestarts,ExecMainStatus,Type,UnitFileState,TriggeredBy,\
@@ -79,6 +80,17 @@ impl Unit {
         let up = Sample::gauge(series("systemd.unit_active"), up).up_to(1.0);
         samples.push(up.harm(Harm::Low).of(service));
         samples
+    }
+
+    /// Tells the service's monitor the state.
+    pub(super) fn observe(&self, service: &ServiceName, found: &mut crate::sensors::Found) {
+        let (source, why) = match self.active.as_str() {
+            _ if self.down.is_some() => (Source::Runtime, Some("its unit is down")),
+            "failed" => (Source::Runtime, Some("its unit has failed")),
+            "inactive" => (Source::Stopped, Some("its unit is not running")),
+            _ => (Source::Runtime, None),
+        };
+        found.observe(service, source, "its unit", why.map(str::to_owned));
     }
 
     /// Returns the event for a unit that has failed or is down.

@@ -4,7 +4,8 @@
 
 use hale_host::manager::Status;
 use hale_host::proc;
-use hale_services::served::{self, Closings, Watch};
+use hale_services::served::{Closings, Watch};
+use hale_services::{Lines, Monitoring};
 use rustix::time::{ClockId, clock_gettime};
 use std::error::Error;
 use std::io::{self, Read, Write};
@@ -53,7 +54,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let lines = lines();
     let resident_before = proc::own().status()?.vmrss.unwrap_or(0);
     let mut closings = Closings::default();
-    let mut watch = Watch::default();
+    let (monitoring, service) = (Monitoring::default(), SERVICE.parse()?);
+    let mut watch = Watch::new(&monitoring, SERVICE);
     watch.target.settings.insert("name".into(), SERVICE.into());
     watch.poll(Some(Status {
         pids: vec![std::process::id().try_into()?],
@@ -66,9 +68,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let load = std::thread::spawn(move || serve(&served_by));
     while !load.is_finished() {
         let next = Instant::now() + POLL_INTERVAL;
-        for line in &lines {
-            served::take_line(SERVICE, line);
-        }
+        let mut logged = Lines::default();
+        lines.iter().for_each(|line| logged.push(&service, line));
+        monitoring.take_lines(logged);
         closings.deliver(&mut [&mut watch]);
         watch.poll(None);
         pause_until(next);
