@@ -15,9 +15,7 @@ use hale_host::proc::system::MAX_STRETCH;
 use hale_model::diagnosis::Diagnosis;
 use hale_model::error::with_causes;
 use hale_model::ledger::{Answer, Command, LedgerError};
-use hale_model::{
-    Digest, Incident, IncidentId, PlaybookName, ProbeResults, Reading, ServiceName, Timestamp,
-};
+use hale_model::{Digest, Incident, IncidentId, PlaybookName, ProbeResults, Reading, ServiceName};
 use hale_storage::store::Part;
 use hale_telemetry::{ConsumersQuery, Telemetry};
 use std::sync::Arc;
