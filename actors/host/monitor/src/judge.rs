@@ -160,6 +160,12 @@ impl Judge<'_> {
             (Source::SmallerReplies, Some(Channel::Port(_))) => {
                 has_error && !self.is_heard(Channel::Log)
             }
+            // A deploy makes some pages smaller, but does not put a short message in place of all.
+            (Source::SmallerReplies, Some(Channel::Log))
+                if matches!(subject, Subject::Whole(_)) =>
+            {
+                has_error || follows(series, self.changed_at, PERSISTENCE)
+            }
             (Source::SmallerReplies, _) => has_error,
             (_, Some(Channel::Proxy)) => {
                 let is_failure = |source| matches!(source, Source::ErrorRate | Source::Failures);

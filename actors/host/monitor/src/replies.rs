@@ -79,6 +79,12 @@ impl Replies {
                 if is_smaller {
                     note_smaller(now, reply, kind, records);
                 }
+
+                let whole = Subject::Whole(reply.channel);
+                match own.is_some_and(|own| is_smaller && reply.is_stub(&own)) {
+                    true => note_smaller(now, reply, whole, records),
+                    false => drop(records.evidence.end(Source::SmallerReplies, whole)),
+                }
             }
             // What has never worked for this client, or often fails, is no regression.
             Outcome::Neutral => {}
@@ -223,8 +229,8 @@ fn fail(now: Timestamp, reply: &Reply, kind: Subject, records: &mut Records<'_>)
 }
 
 /// Notes a reply that may be a failure. That is weak evidence, so it must come at its client's usual rate.
-fn note_smaller(now: Timestamp, reply: &Reply, kind: Subject, records: &mut Records<'_>) {
-    let key = (Source::SmallerReplies, kind);
+fn note_smaller(now: Timestamp, reply: &Reply, subject: Subject, records: &mut Records<'_>) {
+    let key = (Source::SmallerReplies, subject);
     note(now, reply, key.clone(), records.evidence);
 
     let own = records.usual.get(reply.client_topic());

@@ -218,7 +218,9 @@ mod tests {
             Needs::Nothing => "yes",
             Needs::CauseForPath => "for a whole port; for one path, with a change or a new error",
             Needs::Agreement if source.is_probe() => "with smaller replies",
-            Needs::Agreement => "with a new error",
+            Needs::Agreement => {
+                "with a new error, or with a change if all pages are under 2 KiB and a quarter"
+            }
             Needs::WorkersStart => "only for a worker, if it began with a start",
             Needs::Impossible => "no",
         };

@@ -25,5 +25,10 @@ pub use queues::RedisServer;
 pub use reader::Rates;
 pub use watch::Watch;
 
+/// Parses a line of an access log in one of the usual formats.
+pub fn parse_request(text: &str) -> Option<hale_monitor::Request> {
+    line::parse(text, &[])
+}
+
 /// The end of the name under which a failure of a service's clients is reported as a check.
 pub const CHECK_SUFFIX: &str = ":clients";

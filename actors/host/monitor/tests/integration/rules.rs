@@ -234,6 +234,34 @@ fn smaller_exchanges_need_a_new_error_and_spammers_do_not_hide_them() {
 }
 
 #[test]
+fn a_short_message_in_place_of_every_page_counts_after_a_change() {
+    for (sizes, has_changed, fails) in [
+        ([300, 300], true, true),
+        ([300, 300], false, false),
+        ([300, 5000], true, false),
+    ] {
+        let request = |route: u32| Request {
+            route,
+            client: 1,
+            status: 200,
+            bytes: Some(sizes[route as usize - 1]),
+            seconds: None,
+        };
+        let mut host = in_use();
+        if has_changed {
+            host.take(Input::Changed);
+        }
+        let found = host.run(120, |_| {
+            vec![Input::Requests {
+                is_past: false,
+                all: vec![request(1), request(2)],
+            }]
+        });
+        assert_eq!(found.is_some(), fails, "{sizes:?} {has_changed}");
+    }
+}
+
+#[test]
 fn an_error_that_came_while_it_worked_confirms_nothing() {
     let mut host = mail_in_use();
     host.run(400, |_| vec![connections(&[(1, [5000, 400])]), error()]);

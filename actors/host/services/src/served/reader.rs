@@ -87,8 +87,9 @@ impl Reader {
                 && !line::is_own(text)
             {
                 searched += 1;
-                news.errors
-                    .extend(errors::select(text, is_worker).map(str::to_owned));
+                news.errors.extend(
+                    errors::select(&line::without_colours(text), is_worker).map(str::to_owned),
+                );
             }
         }
         has_requests
