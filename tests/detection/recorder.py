@@ -157,8 +157,9 @@ class Recorder:
         print(json.dumps(header), f"and {len(lines)} observations", file=sys.stderr)
         for at, row in alarms:
             print(f"  {milliseconds(at)} {row['service']}: {row['title']}", file=sys.stderr)
-        if not self.lines:
-            raise RuntimeError(f"cannot record {case}: the node has written no observation")
+        # This is still a result: a node observes nothing if it has discovered no service.
+        if not lines:
+            print(f"  {case} has no observation; does this binary record?", file=sys.stderr)
 
         path = Path(DIRECTORY or ".", f"{case}.jsonl.gz")
         path.parent.mkdir(parents=True, exist_ok=True)
