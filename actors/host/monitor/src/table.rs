@@ -113,7 +113,7 @@ impl Source {
         )
     }
 
-    /// Returns whether Hale infers it, as opposed to being told by the runtime or a check. Such a
+    /// Returns whether Hale infers it, because neither the runtime nor a check reports it. Such a
     /// finding is reported as the check `SERVICE:clients`.
     pub fn is_inferred(self) -> bool {
         self > Self::Sensor && self != Self::Warning

@@ -106,20 +106,16 @@ async fn a_hung_service_is_down_and_does_not_block_other_checks() {
 }
 
 #[tokio::test]
-async fn a_timeout_that_spans_two_cycles_counts_as_two_failures() {
+async fn one_timeout_is_confirmed_by_a_second_request_however_long_it_took() {
     let hung = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = hung.local_addr().unwrap().port();
     let json = format!(
         r#"[{{"service": "hung", "http": "http://127.0.0.1:{port}/", "timeout": "200ms"}}]"#
     );
-    for (interval, events) in [(100, 1), (60_000, 0)] {
-        let mut health = health_each(Duration::from_millis(interval), &json);
-        assert_eq!(
-            read(&mut health).await.events.len(),
-            events,
-            "{interval} ms"
-        );
-    }
+    let mut health = health_each(Duration::from_millis(100), &json);
+    let first = read(&mut health).await;
+    assert!(first.events.is_empty() && first.is_unconfirmed);
+    assert_eq!(read(&mut health).await.events.len(), 1);
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Finds a share of failed or slow requests that is far above the usual one, whoever their clients are.
+//! Finds a share of failed or slow requests that is far above the usual one, for any clients.
 
 use super::Reply;
 use crate::evidence::{Evidence, Key, Spread};

@@ -84,8 +84,7 @@ pub struct HealthConfig {
     /// The time limit of a probe.
     #[serde(default = "default_timeout")]
     pub timeout: ConfigDuration,
-    /// The number of consecutive failed cycles before an event. A probe that spans several cycles
-    /// fails in each of them.
+    /// The number of failures in a row before an event.
     #[serde(default = "default_failures")]
     pub failures: u32,
 }

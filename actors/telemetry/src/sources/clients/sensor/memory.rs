@@ -101,7 +101,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let service = ServiceName::new("mail").unwrap();
         for (text, expected) in [
-            (r#"{"mail":{"standing_peers":[53]}}"#, "[53]"),
+            (r#"{"mail":{"listeners":["[::]:25"]}}"#, r#"["[::]:25"]"#),
             ("{\"ma", "[]"),
         ] {
             std::fs::write(directory.path().join(FILE), text).unwrap();
@@ -109,7 +109,7 @@ mod tests {
                 .await
                 .watch(&Monitoring::default(), &service);
             let learned = serde_json::to_value(watch.learned()).unwrap();
-            assert_eq!(learned["standing_peers"].to_string(), expected);
+            assert_eq!(learned["listeners"].to_string(), expected);
         }
     }
 }
