@@ -18,6 +18,8 @@ pub const PORTS: &str = "by_hand_ports";
 pub struct ByHand {
     /// The name of its service.
     pub(super) name: String,
+    /// Whether discovery has seen that its ports are its own. A configured one may be that of a relay.
+    pub is_discovered: bool,
     pid_file: Option<String>,
     /// The host that its settings name, which may be another one, and its ports there.
     address: Option<(String, BTreeSet<u16>)>,
@@ -31,6 +33,7 @@ impl ByHand {
         let further = listed.filter_map(|port| u16::try_from(port.as_u64()?).ok());
         let found = Self {
             name: target.text("name").unwrap_or_default().into(),
+            is_discovered: target.settings.contains_key(PORTS),
             pid_file: target.text("pid_file").map(str::to_owned),
             address: endpoint(target).map(|(host, port)| (host, further.chain([port]).collect())),
         };

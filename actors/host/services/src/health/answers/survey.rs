@@ -51,8 +51,8 @@ impl Survey {
         let managed = Managed::of(target);
         let status = Box::pin(manager::locate(target)).await?;
         let is_container = Reference::of(target).is_some();
-        let is_by_hand = matches!(managed, Some(Managed::Process(_)));
-        let only_port = configured::port(target).await.filter(|_| is_by_hand);
+        let is_by_port = matches!(&managed, Some(Managed::Process(own)) if !own.is_discovered);
+        let only_port = configured::port(target).await.filter(|_| is_by_port);
         let read = move || Self::read(status, &settings, is_container, only_port);
         let mut survey = reading::scan("its sockets", read).await?;
 
