@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::table::Source;
+use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -67,6 +68,9 @@ pub struct Observation {
     pub port: Option<u16>,
     /// The result.
     pub result: Seen,
+    /// When a check began. One that ends after a restart may have met the earlier process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_at: Option<Timestamp>,
     /// The bad results in a row that a check's own setting demands, in place of the table's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub threshold: Option<u32>,
@@ -100,6 +104,7 @@ impl Observation {
             subject: subject.into(),
             port: None,
             result: Seen::Unknown,
+            began_at: None,
             threshold: None,
         }
     }

@@ -105,8 +105,10 @@ impl Monitor {
             subject: name,
             port,
             result,
+            began_at,
             threshold,
         } = observation;
+        let now = began_at.unwrap_or(now);
         let subject = Subject::Named(name.clone());
 
         // One subject can fail in several ways, as when a check first warns, but in one at a time.
@@ -150,7 +152,8 @@ impl Monitor {
         };
         let is_confirmed = judge.is_confirmed(key, series);
 
-        // Nothing is learned from a fault, unless someone may have meant it and it has stayed.
+        // Nothing is learned from a fault, unless someone may have meant it and it has stayed. No one
+        // means its errors.
         let is_in_fault = is_confirmed
             || self.is_down()
             || self.failed_at.is_some_and(|at| now.since(at) < MOMENT);
@@ -159,7 +162,9 @@ impl Monitor {
         } else {
             UNCONFIRMED_NORM_DELAY
         };
-        let has_stayed = source.rule().may_be_meant && series.length() >= delay;
+        let may_be_meant =
+            source.rule().may_be_meant && !(is_in_fault && source == Source::NewError);
+        let has_stayed = may_be_meant && series.length() >= delay;
         let shuts_out_only_probe =
             source.is_probe() && judge.has_served_since(series, series.since.plus(MOMENT));
 

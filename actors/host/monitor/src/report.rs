@@ -16,7 +16,7 @@ pub struct Finding {
     pub failure: Failure,
     /// The bad observations in a row.
     pub count: u32,
-    /// The time of the latest one.
+    /// When the latest one began.
     pub latest: Timestamp,
     /// Whether it counts. Until then it only casts doubt.
     pub is_confirmed: bool,

@@ -67,6 +67,8 @@ struct Slot {
     sensor: Arc<Mutex<Box<dyn Sensor>>>,
     /// The read in progress.
     reading: Option<AbortHandle>,
+    /// When the last read began.
+    began_at: Timestamp,
     /// The last read belongs to an extra cycle.
     is_extra: bool,
     is_unconfirmed: bool,
@@ -244,6 +246,7 @@ impl Collector {
                 overflow: Overflow::new(&listeners).map(|o| Arc::new(o.into())),
                 sensor: Arc::new(Mutex::new(sensor)),
                 reading: None,
+                began_at: now(),
                 read_in: 0,
                 status: Vec::new(),
                 samples: Vec::new(),
@@ -415,7 +418,7 @@ impl Collector {
                 continue;
             };
             started.insert(i);
-            (slot.reading, slot.is_extra) = (Some(task), quick);
+            (slot.reading, slot.is_extra, slot.began_at) = (Some(task), quick, at);
         }
         started
     }
@@ -462,7 +465,8 @@ impl Collector {
         }
         if let Some(mut found) = found {
             found.observe_databases();
-            for (service, observation) in found.observations {
+            for (service, mut observation) in found.observations {
+                observation.began_at = Some(slot.began_at);
                 self.monitoring
                     .take(service.as_str(), Input::Observed(observation));
             }

@@ -338,6 +338,15 @@ fn a_workers_errors_count_only_if_they_begin_with_its_start() {
 }
 
 #[test]
+fn a_workers_errors_never_become_the_norm_while_they_are_its_failure() {
+    let mut host = Host::default();
+    host.role.is_worker = true;
+    host.take(Input::Started);
+    host.run(4000, |_| vec![error()]);
+    assert!(host.report("shop").fault().is_some());
+}
+
+#[test]
 fn a_check_counts_the_second_time_and_ends_with_its_removal() {
     let mut host = Host::default();
     let refused = || observed(Source::Check, Some(FailureKind::Refused));

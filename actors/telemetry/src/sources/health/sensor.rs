@@ -125,7 +125,7 @@ impl Health {
             if let Ok((i, (result, elapsed))) = done
                 && let Some(check) = self.checks.get_mut(i)
             {
-                check.observe(&self.monitoring, result.as_ref().err());
+                check.observe(at, &self.monitoring, result.as_ref().err());
                 check.report(at, result, elapsed, &mut found);
             }
         }
@@ -198,12 +198,13 @@ impl Check {
         (result, started_at.elapsed())
     }
 
-    fn observe(&mut self, monitoring: &Monitoring, failure: Option<&Failure>) {
+    fn observe(&mut self, at: Timestamp, monitoring: &Monitoring, failure: Option<&Failure>) {
         let source = match self.probe {
             Probe::Http(_) => Source::Url,
             _ => Source::Check,
         };
         let observation = Observation {
+            began_at: Some(at),
             threshold: Some(self.failure_threshold),
             ..Observation::new(source, &self.label, failure.cloned())
         };
