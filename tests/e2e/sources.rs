@@ -6,6 +6,7 @@ mod discovery;
 mod health;
 mod hosts;
 mod otlp;
+mod probes;
 mod prometheus;
 mod syslog;
 mod traces;

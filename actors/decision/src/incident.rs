@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use subject::Subject;
 pub use symptoms::Development;
-pub(crate) use symptoms::{CONFIRMED_KEY, ended_at, is_mere_deviation};
+pub(crate) use symptoms::{CONFIRMED_KEY, ended_at, first_report, is_mere_deviation};
 use symptoms::{Confirmation, Tracker};
 
 /// The thresholds for opening and resolving incidents.

@@ -1,4 +1,8 @@
-//! Reads the upstreams from the configuration of nginx and HAProxy.
+//! Reads the upstreams from the configuration of nginx and HAProxy, and the sites from that of nginx.
+
+mod sites;
+
+pub use sites::{Location, Site, nginx_sites};
 
 use crate::path::{self, Control, Last};
 use std::collections::BTreeSet;
@@ -7,6 +11,15 @@ use std::path::{Path, PathBuf};
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 /// Limit on the number of files read from one proxy's configuration.
 const MAX_CONFIG_FILES: usize = 200;
+const STATEMENT_ENDS: [char; 3] = [';', '{', '}'];
+/// The directives with which nginx forwards a request.
+const PASSES: [&str; 5] = [
+    "proxy_pass",
+    "fastcgi_pass",
+    "uwsgi_pass",
+    "scgi_pass",
+    "grpc_pass",
+];
 
 /// A destination to which a proxy forwards requests.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,30 +42,39 @@ pub fn upstreams(path: &Path) -> BTreeSet<Upstream> {
 
 /// Returns the same upstreams as `host:port` or the path of a socket, without those that have variables.
 pub fn addresses(path: &Path) -> BTreeSet<String> {
-    let address = |written: String| match written.strip_prefix("unix:") {
+    written(path).iter().filter_map(|a| address(a)).collect()
+}
+
+fn address(written: &str) -> Option<String> {
+    match written.strip_prefix("unix:") {
+        _ if written.contains('$') => None,
         Some(socket) => socket.split(':').next().map(str::to_owned),
-        None => [written.clone(), format!("{written}:80")]
+        None => [written.to_owned(), format!("{written}:80")]
             .into_iter()
             .find(|a| crate::address::split(a).is_some()),
-    };
-    written(path)
-        .into_iter()
-        .filter(|a| !a.contains('$'))
-        .filter_map(address)
-        .collect()
+    }
+}
+
+/// Returns the host and port, or the socket, of one of nginx's targets.
+fn with_port(target: &str) -> String {
+    match authority(target) {
+        host if target.starts_with("https://") && !host.contains(':') => format!("{host}:443"),
+        address => address.to_owned(),
+    }
+}
+
+/// Returns a proxy's main file, given that or the directory that holds it.
+fn main_file(path: &Path) -> PathBuf {
+    let inside = ["nginx.conf", "haproxy.cfg"].map(|name| path.join(name));
+    let file = inside.into_iter().find(|file| file.is_file());
+    file.unwrap_or_else(|| path.to_owned())
 }
 
 fn written(path: &Path) -> Vec<String> {
-    let with_port = |target: &String| match authority(target) {
-        host if target.starts_with("https://") && !host.contains(':') => format!("{host}:443"),
-        address => address.to_owned(),
-    };
-    let inside = ["nginx.conf", "haproxy.cfg"].map(|name| path.join(name));
-    let file = inside.iter().find(|file| file.is_file());
-    let file = file.map_or(path, PathBuf::as_path);
+    let file = main_file(path);
     match file.to_string_lossy().contains("haproxy") || file.extension() == Some("cfg".as_ref()) {
-        true => haproxy_servers(&read(file)),
-        false => nginx_targets(file).iter().map(with_port).collect(),
+        true => haproxy_servers(&read(&file)),
+        false => nginx_targets(&file).iter().map(|t| with_port(t)).collect(),
     }
 }
 
@@ -126,42 +148,17 @@ fn authority(target: &str) -> &str {
 /// Returns the targets of `proxy_pass` and similar directives and the servers of `upstream` blocks,
 /// as they are written, following `include` directives.
 pub fn nginx_targets(path: &Path) -> BTreeSet<String> {
-    let root = path.parent().unwrap_or(path).to_owned();
     let (mut found, mut groups) = (BTreeSet::new(), BTreeSet::new());
     let mut passes = vec![];
-    let mut files = vec![(path.to_owned(), Control::default())];
-    let mut seen = 0;
-    while let Some((file, named_by)) = files.pop() {
-        seen += 1;
-        if seen > MAX_CONFIG_FILES {
-            return BTreeSet::new();
-        }
-        let (text, authors) = read_for(&named_by, &file).unwrap_or_default();
-        let lines = text.lines().map(|l| l.split('#').next().unwrap_or(l));
-        let text: Vec<&str> = lines.collect();
-        for statement in text.join("\n").split_inclusive([';', '{', '}']) {
-            let opens = statement.ends_with('{');
-            let statement = statement.trim_end_matches([';', '{', '}']);
-            let mut words = statement.split_whitespace();
-            let Some((directive, first)) = words.next().zip(words.next()) else {
-                continue;
-            };
-            match directive {
-                "include" => {
-                    let included = expand_include(&root.join(first)).into_iter();
-                    files.extend(included.map(|file| (file, authors.clone())));
-                }
-                "upstream" if opens => {
-                    groups.insert(first.to_owned());
-                }
-                "server" if !opens => {
-                    found.insert(first.to_owned());
-                }
-                "proxy_pass" | "fastcgi_pass" | "uwsgi_pass" | "scgi_pass" | "grpc_pass" => {
-                    passes.push(first.to_owned());
-                }
-                _ => {}
+    for statement in nginx_statements(path) {
+        let opens = statement.end == '{';
+        match statement.words()[..] {
+            ["upstream", name, ..] if opens => _ = groups.insert(name.to_owned()),
+            ["server", address, ..] if !opens => _ = found.insert(address.to_owned()),
+            [directive, target, ..] if PASSES.contains(&directive) => {
+                passes.push(target.to_owned());
             }
+            _ => {}
         }
     }
     found.extend(
@@ -170,6 +167,63 @@ pub fn nginx_targets(path: &Path) -> BTreeSet<String> {
             .filter(|pass| !groups.contains(authority(pass))),
     );
     found
+}
+
+/// A directive of nginx, or the start or the end of a block.
+struct Statement {
+    text: String,
+    /// A semicolon or a brace.
+    end: char,
+}
+
+impl Statement {
+    fn words(&self) -> Vec<&str> {
+        self.text.split_whitespace().collect()
+    }
+}
+
+/// Returns nginx's configuration with the files that it includes, or nothing if those are too many.
+fn nginx_statements(path: &Path) -> Vec<Statement> {
+    let (mut all, mut files) = (vec![], 0);
+    let root = path.parent().unwrap_or(path);
+    append_statements(root, (path, &Control::default()), &mut files, &mut all);
+    if files > MAX_CONFIG_FILES {
+        all.clear();
+    }
+    all
+}
+
+fn append_statements(
+    root: &Path,
+    (file, named_by): (&Path, &Control),
+    files: &mut usize,
+    all: &mut Vec<Statement>,
+) {
+    *files += 1;
+    if *files > MAX_CONFIG_FILES {
+        return;
+    }
+
+    let (text, authors) = read_for(named_by, file).unwrap_or_default();
+    let lines = text.lines().map(|l| l.split('#').next().unwrap_or(l));
+    for text in Vec::from_iter(lines)
+        .join("\n")
+        .split_inclusive(STATEMENT_ENDS)
+    {
+        let statement = Statement {
+            text: text.trim_end_matches(STATEMENT_ENDS).trim().to_owned(),
+            end: text.chars().next_back().unwrap_or(';'),
+        };
+        let ["include", pattern, ..] = statement.words()[..] else {
+            all.push(statement);
+            continue;
+        };
+        let mut included = expand_include(&root.join(pattern));
+        included.sort();
+        for file in included {
+            append_statements(root, (&file, &authors), files, all);
+        }
+    }
 }
 
 /// Expands an `include` pattern. Only its last component may contain a `*`.

@@ -15,6 +15,8 @@ use std::fmt;
 
 /// The most dependencies of one service.
 pub const MAX_DEPENDENCIES: usize = 32;
+/// The most sites of one host.
+pub const MAX_SITES: usize = 256;
 
 /// A service on a host.
 #[derive(
@@ -175,6 +177,33 @@ pub struct HostMap {
     pub addresses: Vec<IpAddr>,
     /// Its services.
     pub services: Vec<MappedService>,
+    /// The sites of its proxies. The default site of a port precedes the others.
+    #[serde(default)]
+    pub sites: Vec<Site>,
+}
+
+/// A web site that a proxy serves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Site {
+    /// The proxy.
+    pub proxy: ServiceName,
+    /// Its literal names, in lower case.
+    pub names: Vec<String>,
+    /// Its ports. Without any, it has all ports of the proxy.
+    pub ports: Vec<u16>,
+    /// Its parts.
+    pub locations: Vec<SiteLocation>,
+}
+
+/// A part of a site.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SiteLocation {
+    /// The start of its paths.
+    pub path: String,
+    /// Whether it has no path but that one.
+    pub is_exact: bool,
+    /// The service to which the proxy forwards its requests, if that is a single one.
+    pub backend: Option<ServiceRef>,
 }
 
 /// The services of a cluster.

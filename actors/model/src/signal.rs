@@ -2,9 +2,11 @@
 //! report, so it travels through the ledger to the host that it names.
 
 mod labels;
+mod outage;
 mod symptoms;
 
 pub use labels::{MAX_LABELS_BYTES, SignalLabels, WORKLOAD_LABEL};
+pub use outage::OutageAlert;
 pub use symptoms::{ALERT_SYMPTOMS, AlertSymptom, SymptomScope};
 
 use crate::id::ServiceName;

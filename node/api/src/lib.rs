@@ -30,6 +30,7 @@ mod server;
 mod stream;
 mod throttle;
 mod tls;
+mod uptime;
 
 pub use alert_answers::{AlertAnswer, AlertAnswerRequest, AlertAnswers, fold_plans};
 pub use alertmanager::{
@@ -73,3 +74,4 @@ pub use response::{Dropped, Fleet, FleetHost, HostHealth, IncidentMatches, Login
 pub use response::{PlaybookVersions, Progress, Published, PublishedStatus, RequirementView};
 pub use server::{ApiConfig, Server, ServerError, bind};
 pub use tls::{Certificate, TlsError};
+pub use uptime::public_part;

@@ -2,17 +2,22 @@
 
 use super::Config;
 use super::error::{ConfigError, invalid};
-use hale_model::ServiceName;
 use hale_model::event::matches_wildcard;
 use hale_model::signal::{ALERT_SYMPTOMS, AlertSymptom, SignalLabels};
+use hale_model::{ConfigDuration, ServiceName};
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 /// The maximum number of configured rows.
 const MAX_ROWS: usize = 256;
 /// The value of `symptom` that overrides a later row's.
 const NO_SYMPTOM: &str = "none";
+/// The allowed values of `resolves_within`. An outage may go unreported for that long.
+const RESOLUTION_TIMES: RangeInclusive<ConfigDuration> =
+    ConfigDuration::secs(10)..=ConfigDuration::secs(900);
 
 static BUILT_IN: LazyLock<Vec<AlertRow>> = LazyLock::new(|| {
     let file: Result<BTreeMap<String, _>, _> = toml::from_str(include_str!("alerts.toml"));
@@ -47,6 +52,8 @@ pub struct AlertRow {
     symptom: Option<String>,
     /// The name of a service or of its software.
     service: Option<ServiceName>,
+    /// How long such an alert may go on firing after its service has recovered.
+    resolves_within: Option<ConfigDuration>,
     /// The labels for each role, best first.
     #[serde(default)]
     labels: BTreeMap<Role, Vec<String>>,
@@ -68,6 +75,20 @@ impl<'a> AlertMapping<'a> {
     pub fn service(&self) -> Option<&'a ServiceName> {
         let mut rows = self.rows.iter().copied();
         rows.find_map(|row| row.service.as_ref())
+    }
+
+    /// Returns that setting of the first row that has it.
+    pub fn resolves_within(&self) -> Option<Duration> {
+        Some(self.rows.iter().find_map(|row| row.resolves_within)?.0)
+    }
+
+    /// Returns the address that was probed. An `instance` that is a URL is one in any alert.
+    pub fn address(&self) -> Option<&'a str> {
+        let url = self
+            .labels
+            .get("instance")
+            .filter(|own| own.contains("://"));
+        self.value(Role::Address).or(url.map(String::as_str))
     }
 
     /// Returns the names and values of the alert's labels that have a role, best first.
@@ -113,6 +134,13 @@ pub(super) fn check(rows: &[AlertRow]) -> Result<(), ConfigError> {
         if row.names.is_empty() || row.names.iter().any(String::is_empty) {
             let why = r#"must list names of alerts, e.g. ["ShopDown", "Disk*"]"#;
             return Err(invalid(format!("alerts[{n}].names"), why));
+        }
+        if row
+            .resolves_within
+            .is_some_and(|time| !RESOLUTION_TIMES.contains(&time))
+        {
+            let why = r#"must be a duration from "10s" to "15m""#;
+            return Err(invalid(format!("alerts[{n}].resolves_within"), why));
         }
         let is_known = |name: &str| name == NO_SYMPTOM || AlertSymptom::named(name).is_some();
         if !row.symptom.as_deref().is_none_or(is_known) {
@@ -164,6 +192,7 @@ mod tests {
         for (row, expected) in [
             ("names = []", "alerts[0].names"),
             ("names = ['A']\nsymptom = 'full'", "disk_full, inodes_full"),
+            ("names = ['A']\nresolves_within = '1h'", "\"15m\""),
             ("names = ['A']\nlabels.disk = ['d']", "`mount`"),
         ] {
             let error = read(&format!("[[alerts]]\n{row}")).unwrap_err();

@@ -34,6 +34,7 @@ impl Context {
 
     pub(super) async fn on_changing(self: Arc<Self>, (id, has_rollback): (IncidentId, bool)) {
         self.deps.history.acting(&id);
+        self.note_treatment(&id, hale_support::now());
         self.paging.on(&id, Event::Acting);
         self.tell_terminals_of_run(&id).await;
         if has_rollback {

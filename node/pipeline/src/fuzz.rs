@@ -78,7 +78,7 @@ fn alerts(bytes: &[u8]) {
             dropped: 0,
             is_extra: false,
         };
-        relay::alerts::interpret(&CONFIG, &mut batch);
+        relay::alerts::interpret(&CONFIG, &|_, _| None, &mut batch);
         batch.events[0].check_against_kind().unwrap();
     }
 }

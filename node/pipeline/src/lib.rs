@@ -22,6 +22,7 @@ pub mod map;
 mod notes;
 mod notify;
 mod order;
+mod outside;
 mod paging;
 mod peers;
 mod reconfigure;
@@ -166,6 +167,7 @@ struct Context {
     rollouts: rollout::Rollouts,
     safety: safety::Safety,
     inbox: relay::Inbox,
+    outside: outside::Outside,
     pending: promotion::PendingUpdates,
     /// When each playbook last changed since start-up. Locked while the library is replaced and
     /// while a decision is dispatched, so that a run uses the revision that was decided on.
@@ -214,6 +216,7 @@ impl Pipeline {
             rollouts: rollout::Rollouts::default(),
             safety: safety::Safety::default(),
             inbox: relay::Inbox::default(),
+            outside: outside::Outside::default(),
             pending: promotion::PendingUpdates::default(),
             changed_at: tokio::sync::Mutex::default(),
             rebuilding: tokio::sync::Mutex::default(),

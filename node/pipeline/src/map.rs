@@ -6,12 +6,17 @@
 mod edges;
 mod lookup;
 mod owner;
+mod probed;
 mod sampling;
+
+pub use probed::{Behind, Probed};
 
 use super::Dependencies;
 use edges::Edges;
+use hale_host::proxy_config;
 use hale_model::map::{
-    Dependency, HostMap, MappedService, ServiceHealth, ServiceRef, Source, Target,
+    Dependency, HostMap, MAX_SITES, MappedService, ServiceHealth, ServiceRef, Site, SiteLocation,
+    Source, Target,
 };
 use hale_model::port::Port;
 use hale_model::sync::lock;
@@ -44,6 +49,8 @@ pub struct Map {
 struct State {
     addresses: Vec<IpAddr>,
     services: BTreeMap<ServiceName, Edges>,
+    /// The sites in each proxy's configuration.
+    sites: BTreeMap<ServiceName, Vec<proxy_config::Site>>,
 }
 
 impl Map {
@@ -56,6 +63,7 @@ impl Map {
             state: Mutex::new(State {
                 addresses: hale_host::proc::net::own_addresses().unwrap_or_default(),
                 services: serde_json::from_str(&saved).unwrap_or_default(),
+                sites: BTreeMap::new(),
             }),
             directory: Mutex::default(),
             peers: OnceLock::new(),
@@ -120,14 +128,61 @@ impl Map {
         };
         let mut names = BTreeSet::from_iter(config.local_services());
         names.extend(lock(&self.state).services.keys().cloned());
-        let services = names.into_iter().map(describe).collect();
+        let services = Vec::from_iter(names.into_iter().map(describe));
+        let sites = services.iter().flat_map(|service| self.sites_of(service));
+        let sites = sites.take(MAX_SITES).collect();
         HostMap {
             host: self.deps.host.clone(),
             environment: config.node.environment.clone(),
             network: self.network.clone(),
             addresses: lock(&self.state).addresses.clone(),
             services,
+            sites,
         }
+    }
+
+    /// Returns a proxy's sites, each location with its backend. One whose configuration shows only its
+    /// upstreams has a single site without a name.
+    fn sites_of(&self, proxy: &MappedService) -> Vec<Site> {
+        let only_service = |targets: Vec<Target>| {
+            let service = targets.first()?.service()?;
+            let is_only = targets.iter().all(|other| other.service() == Some(service));
+            (is_only && *service != proxy.reference()).then(|| service.clone())
+        };
+        let location = |own: proxy_config::Location| {
+            let known = |address: &String| self.known(address).unwrap_or(vec![Target::Outside]);
+            SiteLocation {
+                backend: only_service(own.upstreams.iter().flat_map(known).collect()),
+                path: own.path,
+                is_exact: own.is_exact,
+            }
+        };
+        let site = |own: proxy_config::Site| Site {
+            proxy: proxy.service.clone(),
+            names: own.names,
+            ports: own.ports,
+            locations: own.locations.into_iter().map(location).collect(),
+        };
+
+        let configured = lock(&self.state).sites.get(&proxy.service).cloned();
+        if let Some(configured) = configured.filter(|sites| !sites.is_empty()) {
+            return configured.into_iter().map(site).collect();
+        }
+        let upstreams = proxy
+            .dependencies
+            .iter()
+            .filter(|d| d.sources.contains(&Source::Upstream));
+        let backend = only_service(upstreams.map(|d| d.target.clone()).collect());
+        Vec::from_iter(backend.map(|backend| Site {
+            proxy: proxy.service.clone(),
+            names: vec![],
+            ports: vec![],
+            locations: vec![SiteLocation {
+                path: "/".into(),
+                is_exact: false,
+                backend: Some(backend),
+            }],
+        }))
     }
 
     /// Notes the calls that traces show.

@@ -35,7 +35,7 @@ impl Context {
             .append(&mut hale_model::sync::lock(&self.known_good.findings));
         let (consensus, node) = (&self.deps.consensus, self.deps.key.node_id());
         consensus.read_stale(|ledger| self.inbox.deliver(ledger, &node, &mut batch));
-        super::relay::alerts::interpret(&self.deps.config.current(), &mut batch);
+        self.take_outside_reports(&mut batch);
         self.known_good.mask(&mut batch.events).await;
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
         self.map.observe(&batch.samples);

@@ -155,6 +155,9 @@ impl Context {
         }
         let mut measurement = response.unwrap_or_default();
         self.add_root(&id, &mut measurement).await;
+        if let Some(at) = measurement.dependency_recovered_at {
+            self.note_treatment(&id, at);
+        }
         measurement
     }
 

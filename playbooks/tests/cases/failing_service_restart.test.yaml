@@ -18,6 +18,10 @@ cases:
     facts: { stack: { fails_all_clients: false }, health: { check: http } }
     expect: { outcome: runs, steps: [restart] }
 
+  - name: restarts one that serves some clients if an outside probe fails
+    facts: { stack: { fails_all_clients: false, fails_outside_probe: true }, health: { check: outside } }
+    expect: { outcome: runs, steps: [restart] }
+
   - name: restarts one whose log only suggests a failing dependency
     facts: { cause: { kind: dependency_down, is_unexplained: false } }
     expect: { outcome: runs, steps: [restart] }

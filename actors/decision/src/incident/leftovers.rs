@@ -13,7 +13,11 @@ const CATCH_UP_PERIOD: Duration = Duration::from_secs(300);
 
 /// The outages that have ended most recently, at most one per subject.
 #[derive(Debug, Default)]
-pub(super) struct Leftovers(VecDeque<Ended>);
+pub(super) struct Leftovers {
+    outages: VecDeque<Ended>,
+    /// The time of the current cycle.
+    now: Timestamp,
+}
 
 #[derive(Debug)]
 struct Ended {
@@ -33,8 +37,8 @@ impl Leftovers {
         if harm.is_empty() {
             return;
         }
-        self.0.retain(|ended| ended.subject != open.subject);
-        self.0.push_front(Ended {
+        self.outages.retain(|ended| ended.subject != open.subject);
+        self.outages.push_front(Ended {
             at: now,
             subject: open.subject.clone(),
             series: open.active.clone(),
@@ -47,18 +51,19 @@ impl Leftovers {
             harm,
             relief: open.relief.for_successor(),
         });
-        self.0.truncate(MAX_OPEN);
+        self.outages.truncate(MAX_OPEN);
     }
 
     /// Forgets old outages, and those in the future of a clock that was set back.
     pub(super) fn expire(&mut self, now: Timestamp) {
-        self.0
+        self.now = now;
+        self.outages
             .retain(|ended| ended.at <= now && now.since(ended.at) < CATCH_UP_PERIOD);
     }
 
     /// Returns how the subject's last outage ended, so that flapping shows across incidents.
     pub(super) fn relief_of(&self, subject: &Subject) -> Relief {
-        let ended = self.0.iter().find(|ended| ended.subject == *subject);
+        let ended = self.outages.iter().find(|ended| ended.subject == *subject);
         ended.map(|ended| ended.relief.clone()).unwrap_or_default()
     }
 
@@ -71,7 +76,7 @@ impl Leftovers {
                 false => is_known && reading.seconds_to_limit.is_none(),
             }
         };
-        self.0.iter().any(trails)
+        self.outages.iter().any(trails)
             && symptoms::of_anomaly(anomaly, observed).is_none_or(|s| s.urgency == Urgency::None)
     }
 
@@ -84,16 +89,18 @@ impl Leftovers {
                 && event.at.since(ended.at) < WARM_UP_PERIOD
                 && ended.templates.contains(&event.template)
         };
-        event.source == EventSource::Log && self.0.iter().any(trails)
+        event.source == EventSource::Log && self.outages.iter().any(trails)
     }
 
     /// Returns whether an alert has arrived too late for the outage that it reports.
     fn has_alert(&self, subject: &Subject, event: &Event) -> bool {
-        let patterns = event.restated_keys();
+        let Some(alert) = symptoms::Restatement::of(event) else {
+            return false;
+        };
         let is_of_resource = event.alerted_resource().is_some();
-        self.0.iter().any(|ended| {
-            (is_of_resource || ended.subject == *subject)
-                && (ended.harm.iter()).any(|own| symptoms::is_restated(own, &patterns))
+        self.outages.iter().any(|ended| {
+            let is_covered = |own| alert.covers(self.now, own, ended.relief.is_fixed());
+            (is_of_resource || ended.subject == *subject) && ended.harm.iter().any(is_covered)
         })
     }
 }

@@ -55,6 +55,11 @@ impl Relief {
         both.is_some_and(|(paused, verified)| paused.since(verified) <= STABLE_PERIOD)
     }
 
+    /// Returns whether a run has passed its verification since the harm last returned.
+    pub(super) fn is_fixed(&self) -> bool {
+        self.verified_at.is_some()
+    }
+
     fn record_harm(&mut self, now: Timestamp) {
         self.has_returned = self.recovered_at.take().is_some();
         if let Some(pause) = self.paused_at.map(|at| now.since(at)) {

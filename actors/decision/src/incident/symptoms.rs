@@ -16,7 +16,7 @@ mod tests;
 pub(super) use confirmation::Confirmation;
 pub(crate) use confirmation::{CONFIRMED_KEY, is_mere_deviation};
 pub(super) use events::of_event;
-pub(super) use restated::is_restated;
+pub(super) use restated::Restatement;
 pub(super) use series::of_anomaly;
 pub(super) use sign::{End, Sign};
 
@@ -166,10 +166,18 @@ impl Tracker {
     }
 
     /// Applies a cycle's signs, and returns the symptoms: lasting ones first, then the worst.
-    fn update(&mut self, now: Timestamp, signs: Vec<Sign>, observed: &Observed) -> Vec<Symptom> {
+    fn update(
+        &mut self,
+        now: Timestamp,
+        signs: Vec<Sign>,
+        observed: &Observed,
+        is_fixed: bool,
+    ) -> Vec<Symptom> {
         let seen: BTreeSet<String> = signs.iter().map(|sign| sign.key.clone()).collect();
-        let alerts = signs.iter().filter(|sign| !sign.restates.is_empty());
-        let alerts = Vec::from_iter(alerts.map(|sign| (sign.key.clone(), sign.restates.clone())));
+        let alerts = signs
+            .iter()
+            .filter_map(|sign| Some((sign.key.clone(), sign.restates.clone()?)));
+        let alerts = Vec::from_iter(alerts);
         signs.into_iter().for_each(|sign| self.record(now, sign));
         for Tracked {
             symptom,
@@ -189,8 +197,8 @@ impl Tracker {
                 }
             }
         }
-        for (key, patterns) in &alerts {
-            self.defer_to_measurement(now, key, patterns);
+        for alert in &alerts {
+            self.defer_to_measurement(now, alert, is_fixed);
         }
         let mut all: Vec<Symptom> = self.tracked.values().map(|t| t.symptom.clone()).collect();
         all.sort_by_key(|s| (s.ended_at.is_some(), rank(s), s.since));
@@ -226,7 +234,8 @@ impl Open {
         let own = events.iter().filter(|(of, _)| *of == self.subject);
         signs.extend(own.map(|(_, event)| of_event(event, observed)));
         let (symptoms, incident) = (
-            self.tracker.update(now, signs, observed),
+            self.tracker
+                .update(now, signs, observed, self.relief.is_fixed()),
             &mut self.incident,
         );
         self.development = development(now, &incident.symptoms, &symptoms);
@@ -253,6 +262,25 @@ impl Open {
 
 /// Returns when the symptom of one of an incident's events ended, if it has.
 pub(crate) fn ended_at(incident: &Incident, event: &Event) -> Option<Timestamp> {
+    symptom_of(incident, event)?.ended_at
+}
+
+/// Returns the alert that has reported an outage before Hale measured any harm, once that harm is over.
+/// It may have been no more than the restart that the alert led to.
+pub(crate) fn first_report(incident: &Incident) -> Option<&Symptom> {
+    let harm = || incident.symptoms.iter().filter(|s| s.is_measured_harm());
+    let alerts = incident
+        .events
+        .iter()
+        .filter(|e| e.outage_alert().is_some());
+    let first = alerts
+        .filter_map(|e| symptom_of(incident, e))
+        .min_by_key(|s| s.onset())?;
+    let is_later = |own: &Symptom| own.ended_at.is_some() && own.onset() > first.onset();
+    (harm().next().is_some() && harm().all(is_later)).then_some(first)
+}
+
+fn symptom_of<'a>(incident: &'a Incident, event: &Event) -> Option<&'a Symptom> {
     // The cycle affects a sign's urgency and end, but not its key.
     let cycle = Observed {
         at: event.at,
@@ -265,7 +293,7 @@ pub(crate) fn ended_at(incident: &Incident, event: &Event) -> Option<Timestamp> 
         is_extra: false,
     };
     let key = of_event(event, &cycle).key;
-    incident.symptoms.iter().find(|s| s.key == key)?.ended_at
+    incident.symptoms.iter().find(|s| s.key == key)
 }
 
 /// Returns a sort key that puts the worst symptom first.
@@ -328,7 +356,7 @@ fn title(incident: &Incident) -> Option<String> {
             s.since,
         )
     });
-    let text = match worst {
+    let text = match first_report(incident).or(worst) {
         Some(symptom) => symptom.text.clone(),
         None => statement::of_reading(&incident.lead()?.reading),
     };

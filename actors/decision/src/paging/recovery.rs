@@ -9,6 +9,7 @@
 //! | has worked for the recovery period | the fix or the recovery |
 //! | serves clients, and had not run out of a resource | the same |
 //! | in doubt for [`MAX_DOUBT_PERIOD`] | the same with the doubt, and without claiming an end |
+//! | the same, while an alert about the outage has yet to end | a run with the doubt; the wait goes on |
 //! | fails for [`SENSOR_LAG`] | a page, unless one is open; it stays open until the service works |
 //! | removed | an update, if it was announced; a page stays open |
 //!
@@ -18,6 +19,7 @@ use super::outage::{ONSET_PERIOD, SENSOR_LAG};
 use super::rules::{ESCALATED, SETTLE_DELAY};
 use super::tracked::{Need, Tracked};
 use super::{Message, Pager, Report, Settings};
+use crate::incident::ended_at;
 use hale_model::cause::{Kind, Origin};
 use hale_model::diagnosis::Verdict;
 use hale_model::{Incident, IncidentId, ServiceName, SymptomKind, Timestamp, Urgency};
@@ -69,6 +71,12 @@ pub(super) struct Recovery {
     failing_dependent: Option<(ServiceName, Timestamp)>,
     /// Another incident has shown that the service fails. That one pages, and has its own recovery.
     has_successor: bool,
+    /// A message has said that the fix is not confirmed yet.
+    #[serde(default)]
+    is_doubt_sent: bool,
+    /// An alert said at the last poll that the service is down.
+    #[serde(skip)]
+    awaits_alert: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -93,6 +101,8 @@ impl Recovery {
             examine_at: None,
             failing_dependent: None,
             has_successor: false,
+            is_doubt_sent: false,
+            awaits_alert: false,
         }
     }
 
@@ -269,6 +279,16 @@ impl<M: Clone> Tracked<M> {
             && (self.fix.is_some() || had_outage && !is_in_doubt)
     }
 
+    /// Returns whether an alert still says that its service is down.
+    fn awaits_alert(&self) -> bool {
+        let mut alerts = self
+            .incident
+            .events
+            .iter()
+            .filter(|e| e.outage_alert().is_some());
+        self.ending.is_none() && alerts.any(|alert| ended_at(&self.incident, alert).is_none())
+    }
+
     /// Returns why its end is no measured recovery, if it is not.
     pub(super) fn doubt(&self) -> Option<&str> {
         let of_verdict = match self.recovery.as_ref().and_then(|r| r.result.as_ref()) {
@@ -317,7 +337,10 @@ impl<M: Clone> Tracked<M> {
         }
         if is_held || self.fix.is_none() || !self.outage.has_paged() || !self.rests_on_page() {
             self.recovery = None;
-            return self.announce_doubtful_fix("the fault has returned");
+            return self.announce_doubtful_fix(match self.awaits_alert() {
+                true => "its alert is still firing",
+                false => "the fault has returned",
+            });
         }
 
         // No other page follows for this harm, and the person who has the first may rely on the run.
@@ -352,13 +375,26 @@ impl<M: Clone> Tracked<M> {
         }
 
         if self.awaits_verdict() {
+            let awaits_alert = self.awaits_alert();
             let recovery = self.recovery.get_or_insert_with(|| Recovery::new(now));
+            // The end of an alert outdates the verdict that rested on it.
+            if std::mem::replace(&mut recovery.awaits_alert, awaits_alert) && !awaits_alert {
+                (recovery.verdict, recovery.examine_at) = (None, None);
+            }
             // The clock may have been set back.
             recovery.failed_at = recovery.failed_at.min(now);
             recovery.result = match settings.recovery_period {
                 Some(period) => recovery.conclusion(now, period, self.incident.cause_kind),
                 None => Some(Conclusion::Works),
             };
+
+            // The end of the alert decides. The monitor finds a failure once that is overdue.
+            if awaits_alert && let Some(Conclusion::Doubtful(why)) = recovery.result.clone() {
+                recovery.result = None;
+                let is_news = !std::mem::replace(&mut recovery.is_doubt_sent, true);
+                let fix = self.fix.clone().filter(|_| is_news);
+                return Vec::from_iter(fix.map(|fix| self.doubtful_fix(fix, &why)));
+            }
             if !recovery.is_settled() {
                 return self.await_verdict(now, settings, is_held);
             }

@@ -3,6 +3,7 @@
 use super::outage::{SENSOR_LAG, is_explicable};
 use super::tracked::{Need, OpenAlert, Tracked};
 use super::{Message, Settings};
+use crate::incident::first_report;
 use hale_model::notify::NoticeKind;
 use hale_model::{Incident, OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgency};
 use std::time::Duration;
@@ -373,7 +374,7 @@ impl<M: Clone> Tracked<M> {
         let symptoms = self.incident.symptoms.iter().rev();
         if let Some(worst) = symptoms
             .max_by_key(|s| s.urgency)
-            .filter(|s| Some(s.urgency) > lead)
+            .filter(|s| Some(s.urgency) > lead && first_report(&self.incident).is_none())
         {
             self.focus(&mut message, worst);
         }

@@ -69,8 +69,12 @@ impl Success {
         }
 
         let is_unimproved = symptoms.levels.least_share.is_some() && !self.has_any_improved;
-        let is_firing = (symptoms.errors.iter()).any(|e| e.source.is_resolved_upstream());
-        let has_timed_out = is_firing && elapsed >= ALERT_RESOLUTION_TIMEOUT
+        let is_overdue = |e: &&Event| {
+            let timeout = e.outage_alert().map(|alert| alert.resolves_within);
+            e.source.is_resolved_upstream()
+                && elapsed >= timeout.unwrap_or(ALERT_RESOLUTION_TIMEOUT)
+        };
+        let has_timed_out = symptoms.errors.iter().any(is_overdue)
             || is_unimproved && elapsed >= OBSERVATION_PERIOD;
         let logs_errors = self.count_lines(now, &symptoms.errors) >= MIN_ERROR_LINES;
 

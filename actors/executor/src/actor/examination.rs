@@ -36,7 +36,7 @@ impl Shared {
         }
     }
 
-    /// Waits for the next result of a service's failing check programs and database sensors, because
+    /// Waits for the next result of a service's failing check programs, sensors and scraped probes, because
     /// one from before this moment says nothing about the run. Returns the name of one that has none.
     async fn await_sensors(&self, service: &ServiceName) -> Option<String> {
         let (began, deadline) = (wall(), Instant::now() + SENSOR_TIMEOUT);
@@ -45,7 +45,7 @@ impl Shared {
             let sensors = report
                 .findings
                 .into_iter()
-                .filter(|one| one.source == Source::Sensor);
+                .filter(|one| matches!(one.source, Source::Sensor | Source::Scrape));
             let newest = sensors
                 .max_by_key(|one| one.latest)
                 .filter(|one| one.latest < began)?;

@@ -1,5 +1,5 @@
-//! Requires the team's consent before an unattended run ends a running process, or starts a service
-//! that nothing starts at boot.
+//! Requires the team's consent before an unattended run ends a running process, starts a service that
+//! nothing starts at boot, or treats a failure that only outside monitoring shows.
 
 use super::subject::Subject;
 use super::{Guards, Reading, Steps, Verdict, approval};
@@ -7,7 +7,9 @@ use crate::consent::{self, Consent, Terms};
 use crate::journal::Phase;
 use crate::run::Point;
 use hale_facts::facts::Facts;
+use hale_facts::facts::health::Health;
 use hale_host::{Optional, ReadError};
+use hale_model::SymptomKind;
 use hale_model::cause::Kind;
 use hale_model::decision::CONSENT_GATE;
 use hale_playbooks::effects::Effect;
@@ -39,7 +41,32 @@ impl Guards<'_> {
             let reading = Box::pin(self.unconsented_end(subject)).await;
             self.apply(&subject.name, "may be restarted", reading)?;
         }
+
+        let own = self.own();
+        if matches!(point, Point::FirstChange(_)) && own.service.is_some() {
+            let reading = Box::pin(self.unconsented_outside_report(&own)).await;
+            self.apply(&own.name, "may be repaired", reading)?;
+        }
         Ok(())
+    }
+
+    /// Objects to any change for a failure that Hale cannot see itself. The fault may lie anywhere
+    /// between the prober and the service.
+    async fn unconsented_outside_report(&self, own: &Subject) -> Reading {
+        // A scraped probe has the symptom of a check.
+        let symptoms = self.intent.incident.symptoms.iter();
+        let mut symptoms = symptoms.filter(|s| s.ended_at.is_none());
+        let has_other_harm = symptoms.any(|s| s.is_measured_harm() && s.kind != SymptomKind::Check);
+        let facts = self.facts_about(own);
+        if has_other_harm
+            || facts.report().outside_fault().is_none()
+            || !facts.health().await?.is_some_and(Health::is_outside)
+        {
+            return Ok(None);
+        }
+
+        let state = format!("only outside monitoring shows that {} fails", own.name);
+        Ok(objection(own, self.consent(own).await?, &state, "repair"))
     }
 
     /// Returns whether a step depends on another, so that it was not certain at the first change.

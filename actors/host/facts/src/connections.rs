@@ -9,6 +9,7 @@ use hale_host::{ReadError, blocking, container, proxy_config, systemd};
 use hale_services::health::configured;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The limits for one service.
@@ -41,6 +42,8 @@ pub struct Connections {
     pub is_engine: bool,
     /// What it is configured to forward to.
     pub upstreams: BTreeSet<String>,
+    /// Its sites, if it is nginx.
+    pub sites: Vec<proxy_config::Site>,
     /// Whether it is neither a proxy nor a database, or is a web server that runs scripts.
     pub is_application: bool,
 }
@@ -103,9 +106,15 @@ async fn describe(
         None => false,
     };
 
-    let upstreams = match facts::upstreams::config_path(target) {
-        Some(path) => blocking(move || proxy_config::addresses(&path)).await?,
-        None => BTreeSet::new(),
+    let read = |path: &Path| {
+        (
+            proxy_config::addresses(path),
+            proxy_config::nginx_sites(path),
+        )
+    };
+    let (upstreams, sites) = match facts::upstreams::config_path(target) {
+        Some(path) => blocking(move || read(&path)).await?,
+        None => Default::default(),
     };
     let software = facts::service::identify(target);
     let known = facts.known_good().ok().flatten();
@@ -116,6 +125,7 @@ async fn describe(
         is_engine,
         port: configured::port(target).await,
         upstreams,
+        sites,
         is_application: (!software.is_proxy || has_scripts) && !software.is_backend,
         ..Connections::default()
     })

@@ -134,6 +134,15 @@ impl Evidence {
         self.0.get_mut(key)
     }
 
+    /// Lets the selected series count again from 0.
+    pub(crate) fn reset(&mut self, is_selected: impl Fn(Source, &Series) -> bool) {
+        for ((source, _), series) in &mut self.0 {
+            if is_selected(*source, series) {
+                series.count = 0;
+            }
+        }
+    }
+
     pub(crate) fn end(&mut self, source: Source, subject: Subject) -> Option<Series> {
         self.0.remove(&(source, subject))
     }

@@ -35,6 +35,8 @@ pub enum Input {
     Started,
     /// One of its files has changed, or has been loaded.
     Changed,
+    /// At this time, Hale began to repair it, or something that it needs returned.
+    Treated(Timestamp),
     /// One of its checks was changed or removed.
     Reconfigured,
     /// A poll of its clients has ended.
@@ -68,7 +70,8 @@ pub struct Observation {
     pub port: Option<u16>,
     /// The result.
     pub result: Seen,
-    /// When a check began. One that ends after a restart may have met the earlier process.
+    /// When a check began. One that ends after a restart may have met the earlier process. For an
+    /// alert, it is the time since which a probe has certainly failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_at: Option<Timestamp>,
     /// The bad results in a row that a check's own setting demands, in place of the table's.

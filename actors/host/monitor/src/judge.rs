@@ -4,6 +4,7 @@ use crate::evidence::{Evidence, Key, Series, Spread, Subject};
 use crate::failure::{Failure, FailureKind};
 use crate::input::{Endpoint, Role};
 use crate::listeners::Listeners;
+use crate::relief::Relief;
 use crate::replies::Replies;
 use crate::report::Finding;
 use crate::table::{COINCIDENCE, MOMENT, Needs, PERSISTENCE, Source};
@@ -22,6 +23,7 @@ pub(crate) struct Judge<'a> {
     pub(crate) replies: &'a Replies,
     pub(crate) listeners: &'a Listeners,
     pub(crate) role: &'a Role,
+    pub(crate) relief: &'a Relief,
     pub(crate) started_at: Option<Timestamp>,
     /// When it last started or changed.
     pub(crate) changed_at: Option<Timestamp>,
@@ -76,6 +78,7 @@ impl Judge<'_> {
         };
         match source {
             _ if source.is_probe() => self.describe_probe(&name, &mut failure),
+            Source::Alert if !is_confirmed => failure.message += ", and may be out of date",
             Source::NewError => {
                 failure.message =
                     "it has logged errors ever since it started, and did not before".into()
@@ -96,10 +99,11 @@ impl Judge<'_> {
         })
     }
 
-    /// Returns whether it is another service's failure, or a failure of the probe alone.
+    /// Returns whether it is another service's failure, a failure of the probe alone, or one that has ended.
     fn is_excused(&self, source: Source, series: &Series) -> bool {
         source.is_inferred() && self.is_upstream_failing && is_relayed(source, &series.failure)
             || source.is_probe() && self.has_served_since(series, series.since)
+            || source == Source::Alert && self.relief.explains(series)
     }
 
     /// Returns whether a series counts.
@@ -281,6 +285,7 @@ impl Judge<'_> {
             .max();
         let has_ceased = served_at.is_some_and(|at| self.now.since(at) >= PERSISTENCE);
         let is_whole = match failure.kind {
+            _ if source.is_outside() => false,
             // One client can provoke an error status, but not silence.
             FailureKind::SomeRequestsFail => {
                 let is_broad = series.clients == Spread::Several || failure.status.is_none();

@@ -12,6 +12,7 @@
 //! | `replies` | finds the requests that used to work and now fail |
 //! | `listeners` | finds the listeners that have had clients and are gone |
 //! | `traffic` | compares the requests before and after a deploy |
+//! | `relief` | what outdates the reports of outside monitoring |
 //! | `evidence` | the unbroken series of bad observations |
 //! | `usual` | learns what has worked |
 //! | `input` | what sources report |
@@ -25,6 +26,7 @@ mod input;
 mod judge;
 mod listeners;
 mod monitor;
+mod relief;
 mod replies;
 mod report;
 mod table;

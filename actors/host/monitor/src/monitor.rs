@@ -7,6 +7,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::input::{Connection, Endpoint, Input, Observation, Request, Role, Seen};
 use crate::judge::is_relayed;
 use crate::listeners::{Listener, Listeners};
+use crate::relief::Relief;
 use crate::replies::{self, Records, Replies, Reply};
 use crate::table::{MOMENT, OUTAGE_NORM_DELAY, PERSISTENCE, Source, UNCONFIRMED_NORM_DELAY};
 use crate::traffic::{Periods, Tally};
@@ -63,6 +64,7 @@ pub struct Monitor {
     started_at: Option<Timestamp>,
     changed_at: Option<Timestamp>,
     recovered_at: Option<Timestamp>,
+    relief: Relief,
     /// The last poll at which it failed its clients.
     failed_at: Option<Timestamp>,
     is_upstream_failing: bool,
@@ -87,6 +89,7 @@ impl Monitor {
             Input::Errors(lines) => self.take_errors(now, lines),
             Input::Started => self.restart(now),
             Input::Changed => self.changed_at = Some(now),
+            Input::Treated(at) => self.relief.note_treatment(at, &mut self.evidence),
             Input::Reconfigured => {
                 self.evidence.end_all(|(source, _), _| source.is_check());
                 self.passes.retain(|(source, _), _| !source.is_check());
@@ -129,6 +132,11 @@ impl Monitor {
                 if source.is_check() && !ended.is_empty() {
                     self.recovered_at = Some(now);
                 }
+                let is_own = source.explains_clients() || source == Source::Sensor;
+                if let Some(fault) = ended.iter().find(|s| is_own && s.has_lasted(source)) {
+                    self.relief
+                        .note_recovery(fault.since, now, &mut self.evidence);
+                }
                 if source.explains_clients() && !ended.is_empty() {
                     self.evidence.end_all(|(source, _), _| source.is_probe());
                     self.excuse_clients();
@@ -140,6 +148,9 @@ impl Monitor {
         let key = (source, subject);
         if let Some(series) = self.evidence.add(now, key.clone(), failure) {
             (series.port, series.threshold) = (port, threshold);
+            if source.is_outside() && Some(now) <= self.relief.at {
+                series.count = 0;
+            }
         }
         self.standing(now, &key)
     }
@@ -279,6 +290,7 @@ impl Monitor {
     /// only a served client shows that a restart has helped.
     fn restart(&mut self, now: Timestamp) {
         (self.started_at, self.changed_at) = (Some(now), Some(now));
+        self.relief.note(now, &mut self.evidence);
         let is_workers_norm =
             self.role.is_worker && self.failed_at.is_none_or(|at| now.since(at) > PERSISTENCE);
         self.evidence

@@ -57,6 +57,8 @@ pub struct Report {
     pub passed_at: Option<Timestamp>,
     /// When a check last passed after a failure.
     pub recovered_at: Option<Timestamp>,
+    /// When it last started or recovered, or a repair began.
+    pub relieved_at: Option<Timestamp>,
     /// Whether its runtime has reported that it runs.
     pub is_running: bool,
     /// When it last served a client.
@@ -83,6 +85,11 @@ impl Report {
     pub fn fault_of_clients(&self) -> Option<&Finding> {
         let mut inferred = self.findings.iter().filter(|one| one.source.is_inferred());
         inferred.find(|finding| finding.is_confirmed)
+    }
+
+    /// Returns the fault, if only the team's outside monitoring shows one.
+    pub fn outside_fault(&self) -> Option<&Finding> {
+        self.fault().filter(|fault| fault.source.is_outside())
     }
 
     /// Returns whether its runtime or a health check has just reported a failure.

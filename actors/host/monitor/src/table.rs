@@ -41,6 +41,8 @@ pub enum Source {
     SmallerReplies,
     NewError,
     Warning,
+    Scrape,
+    Alert,
 }
 
 /// What must agree before a series of bad observations counts.
@@ -79,6 +81,8 @@ impl Source {
             Self::Url | Self::Check => (2, none, Nothing, never, false),
             Self::Sensor | Self::Start => (1, none, Nothing, never, false),
             Self::Warning => (1, none, Impossible, never, false),
+            Self::Scrape => (2, none, Nothing, never, false),
+            Self::Alert => (1, none, Nothing, never, false),
             Self::Probe => (2, MOMENT, Nothing, COINCIDENCE, false),
             Self::SuspectAnswer => (2, MOMENT, Nothing, COINCIDENCE, true),
             Self::ChangedAnswer => (2, MOMENT, Agreement, COINCIDENCE, true),
@@ -116,7 +120,12 @@ impl Source {
     /// Returns whether Hale infers it, because neither the runtime nor a check reports it. Such a
     /// finding is reported as the check `SERVICE:clients`.
     pub fn is_inferred(self) -> bool {
-        self > Self::Sensor && self != Self::Warning
+        self > Self::Sensor && self < Self::Warning
+    }
+
+    /// Returns whether the team's outside monitoring reports it, which Hale cannot ask again.
+    pub fn is_outside(self) -> bool {
+        matches!(self, Self::Scrape | Self::Alert)
     }
 
     /// Returns whether its failure accounts for whatever happens to clients meanwhile.
@@ -140,7 +149,7 @@ mod tests {
     use super::*;
     use hale_model::human::span;
 
-    const DESCRIPTIONS: [(Source, &str); 18] = [
+    const DESCRIPTIONS: [(Source, &str); 20] = [
         (
             Source::Runtime,
             "It has exited, loops or has failed to start.",
@@ -151,6 +160,11 @@ mod tests {
             "Your check program or a database sensor fails.",
         ),
         (Source::Warning, "Your check program warns."),
+        (Source::Scrape, "A [scraped probe](outside.md) of it fails."),
+        (
+            Source::Alert,
+            "A critical [alert](outside.md) says that it is down.",
+        ),
         (
             Source::Check,
             "Its main port, socket or PID file fails a check.",

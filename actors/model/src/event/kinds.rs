@@ -297,13 +297,15 @@ kinds! {
         samples: ["traces show that requests to shop fail: GET /"],
         phrases: ["traces show that"],
     }
-    Alert "alert" "An alert from Alertmanager is firing." {
+    Alert "alert" "An alert from Alertmanager, Uptime Kuma or Gatus is firing." {
         fields: [
             field("name", Text),
             optional("id", Text),
             optional("labels", Text),
             optional("symptom", Text),
             optional("measured_percent", Integer),
+            optional("started_at_ms", Integer),
+            optional("resolves_within_seconds", Integer),
         ],
         samples: [],
         phrases: [],

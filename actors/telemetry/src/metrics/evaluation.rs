@@ -181,7 +181,7 @@ fn harm(metric: &str) -> Harm {
         Harm::Neither
     } else if is_fault && !has(SUPPLY_WORDS) && !HEALTH_WORDS.contains(&last) {
         Harm::High
-    } else if HEALTH_WORDS.contains(&last) || name.contains("avail") {
+    } else if HEALTH_WORDS.contains(&last) || name.contains("avail") || name == "probe_success" {
         Harm::Low
     } else {
         Harm::Both

@@ -35,6 +35,7 @@ impl MapBackend for Fake {
             network: None,
             addresses: vec![],
             services: vec![service],
+            sites: vec![],
         }
     }
 }

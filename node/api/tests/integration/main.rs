@@ -105,6 +105,8 @@ fn body_for(schema: &str) -> &'static str {
         "BeginDeployRequest" => r#"{"by":"ana","service":"shop"}"#,
         "FollowDeployRequest" => r#"{"service":"shop","exit":0}"#,
         "NotifyTestRequest" => "{}",
+        "KumaMessage" => r#"{"msg":"a test"}"#,
+        "GatusMessage" => r#"{"status":"TRIGGERED","name":"shop","url":"http://web-1/"}"#,
         "AlertmanagerMessage" => r#"{"alerts":[{"status":"firing","labels":{"alertname":"A"}}]}"#,
         "AckRequest" => r#"{"by":"ana"}"#,
         "StartWindowRequest" | "SilenceRequest" => {

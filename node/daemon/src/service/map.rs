@@ -53,7 +53,7 @@ impl NodeState {
         }));
     }
 
-    async fn own_map(&self) -> HostMap {
+    pub(super) async fn own_map(&self) -> HostMap {
         let mut map = self.map.local();
         let Ok(incidents) = self.local_incidents().await else {
             return map;
@@ -85,6 +85,7 @@ impl NodeState {
         let confined = |(host, mut map): (HostName, HostMap)| {
             map.services.retain(|service| service.host == host);
             map.services.truncate(2 * MAX_SERVICES);
+            map.sites.truncate(hale_model::map::MAX_SITES);
             map.services
                 .iter_mut()
                 .for_each(|s| s.dependencies.truncate(MAX_DEPENDENCIES));

@@ -20,6 +20,9 @@ impl Context {
     ) -> Terms {
         let mut terms = self.levels(|levels| levels.terms(playbook, service));
         let report = service.map(|name| self.report(name)).unwrap_or_default();
+
+        // Release 0.13 restarted nothing on the word of outside monitoring, whatever it was allowed.
+        terms.has_opted_in &= !terms.is_upgraded || report.outside_fault().is_none();
         for check in &mut terms.checks {
             let source = if check.is_program {
                 Source::Sensor

@@ -1,7 +1,7 @@
 //! Resolves addresses with DNS, the ledger's names and direct requests to other nodes.
 
-use super::Map;
 use super::owner::{self, Query};
+use super::{Behind, Map, Probed};
 use hale_host::address;
 use hale_model::HostName;
 use hale_model::hosts::Claim;
@@ -65,6 +65,41 @@ impl Map {
         let services = found.iter().filter_map(Target::service).count();
         found.truncate(services.clamp(1, MAX_DEPENDENCIES));
         found
+    }
+
+    /// Returns the service behind each address, if exactly one member has it. `own` is this host's part.
+    pub async fn find_probed(&self, own: &HostMap, addresses: &[Probed]) -> Vec<Option<Behind>> {
+        let members = Vec::from_iter(addresses.iter().map(|probed| self.member(probed.host())));
+        let mut hosts = BTreeSet::from_iter(members.iter().flatten().cloned());
+
+        // Any member may have a site. Each is asked once, and after that as often as a search is allowed.
+        if members.contains(&None) {
+            let may_search = self.may_search();
+            let is_candidate = |host: &HostName| match lock(&self.directory).hosts.get(host) {
+                Some((_, Some(map))) => addresses
+                    .iter()
+                    .any(|probed| probed.behind(map, false).is_some()),
+                Some((_, None)) => false,
+                None => true,
+            };
+            hosts.extend(
+                self.members()
+                    .into_iter()
+                    .filter(|host| may_search || is_candidate(host)),
+            );
+        }
+        self.ask(hosts).await;
+
+        let directory = lock(&self.directory);
+        let find = |(probed, member): (&Probed, Option<HostName>)| {
+            let others = directory.hosts.values().filter_map(|(_, map)| map.as_ref());
+            let maps = std::iter::once(own).chain(others);
+            let mut found = maps
+                .filter(|map| member.as_ref().is_none_or(|member| *member == map.host))
+                .filter_map(|map| probed.behind(map, member.is_some()));
+            found.next().filter(|_| found.next().is_none())
+        };
+        addresses.iter().zip(members).map(find).collect()
     }
 
     async fn query(&self, address: &str) -> Query {
@@ -183,7 +218,7 @@ impl Map {
                 .is_none_or(|(_, map)| map.is_none())
     }
 
-    fn member(&self, name: &str) -> Option<HostName> {
+    pub(crate) fn member(&self, name: &str) -> Option<HostName> {
         self.deps
             .consensus
             .read_stale(|ledger| Some(ledger.member(&Claim::new(name))?.1.clone()))

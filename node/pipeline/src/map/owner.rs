@@ -103,6 +103,7 @@ mod tests {
             network: Some(n.to_string()),
             addresses: vec![[10, 0, 0, n].into(), [172, 17, 0, n.min(2)].into()],
             host,
+            sites: vec![],
         }
     }
 

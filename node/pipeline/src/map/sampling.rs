@@ -69,6 +69,10 @@ impl Context {
             }
             names.contains(name) || !edges.by_address.is_empty()
         });
+        if !sampled.is_empty() {
+            let sites = sampled.iter().map(|found| found.sites.clone());
+            state.sites = names.iter().cloned().zip(sites).collect();
+        }
         for (at, name) in names.iter().enumerate() {
             let edges = state
                 .services

@@ -3,21 +3,23 @@
 use hale_config::Config;
 use hale_config::alerts::{AlertMapping, Role};
 use hale_model::signal::{SignalLabels, SymptomScope};
-use hale_model::{Batch, Event, EventKind, ServiceName, products};
-use reqwest::Url;
+use hale_model::{Batch, Event, EventKind, Level, ServiceName, products};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// A resource's use, in percent, from which it confirms an alert.
 const CONFIRMING_PERCENT: f64 = 80.0;
 
+/// Returns the service of this host that answers the address in an alert.
+pub(crate) type Locate<'a> = &'a dyn Fn(&Event, &str) -> Option<ServiceName>;
+
 /// Interprets the alerts of a collection cycle.
-pub(crate) fn interpret(config: &Config, batch: &mut Batch) {
+pub(crate) fn interpret(config: &Config, locate: Locate<'_>, batch: &mut Batch) {
     let mut host = None;
     let is_for_host = |event: &&mut Event| event.kind == EventKind::Alert;
     for event in batch.events.iter_mut().filter(is_for_host) {
         if event.workload().is_none() {
-            let host = host.get_or_insert_with(|| Host::of(config));
+            let host = host.get_or_insert_with(|| Host::of(config, locate));
             *event = confirmed(host.attributed(event.clone()), &batch.snapshot);
         }
     }
@@ -26,14 +28,16 @@ pub(crate) fn interpret(config: &Config, batch: &mut Batch) {
 /// The services of this host.
 struct Host<'a> {
     config: &'a Config,
+    locate: Locate<'a>,
     services: Vec<ServiceName>,
     software: BTreeMap<ServiceName, String>,
 }
 
 impl<'a> Host<'a> {
-    fn of(config: &'a Config) -> Self {
+    fn of(config: &'a Config, locate: Locate<'a>) -> Self {
         Self {
             config,
+            locate,
             services: config.local_services(),
             software: config.software(),
         }
@@ -43,7 +47,7 @@ impl<'a> Host<'a> {
     fn attributed(&self, mut event: Event) -> Event {
         let labels = event.labels();
         let mapping = self.config.alert_mapping(&event.template, &labels);
-        let service = self.service(&mapping, &labels);
+        let service = self.service(&event, &mapping, &labels);
         let symptom = (mapping.symptom())
             .filter(|symptom| symptom.scope != SymptomScope::Service || service.is_some());
         event.service = match symptom {
@@ -57,10 +61,22 @@ impl<'a> Host<'a> {
             (derived.into_iter()).filter_map(|(name, role)| Some((name, mapping.value(role)?)));
         let own = labels.iter().map(|(k, v)| (k.as_str(), v.as_str()));
         let event = event.with_labels(derived.chain(own));
+
+        // Only an alert about an outage of one of this host's services goes to a monitor.
+        let is_outage = symptom.is_some_and(|own| own.event == Some(EventKind::HealthCheckFailed))
+            && event.level >= Level::Critical
+            && event.service.iter().any(|own| self.services.contains(own));
+        let lag = mapping.resolves_within().filter(|_| is_outage);
+        let event = event.with("resolves_within_seconds", lag.map(|lag| lag.as_secs()));
         event.with("symptom", symptom.map(|symptom| symptom.name))
     }
 
-    fn service(&self, mapping: &AlertMapping<'_>, labels: &SignalLabels) -> Option<ServiceName> {
+    fn service(
+        &self,
+        event: &Event,
+        mapping: &AlertMapping<'_>,
+        labels: &SignalLabels,
+    ) -> Option<ServiceName> {
         if let Some(name) = labels.get("hale_service") {
             return ServiceName::new(name.clone()).ok();
         }
@@ -75,14 +91,23 @@ impl<'a> Host<'a> {
             let own = ServiceName::new(unit.strip_suffix(".service").unwrap_or(unit));
             self.named(unit).or(own.ok().filter(|_| is_failed))
         };
-        let names = mapping.values(Role::Service);
+        let probed = mapping
+            .address()
+            .and_then(|address| (self.locate)(event, address));
+
+        // The job of a prober names what it probes, which need not be on this host.
+        let is_url = mapping
+            .address()
+            .is_some_and(|address| address.contains("://"));
+        let names = mapping.labels(Role::Service).into_iter();
+        let mut names = names.filter(|(label, _)| !is_url || *label != "job");
         // In Kubernetes, these labels describe a pod and not the host's software.
         let is_in_pod = labels.contains_key("namespace");
-        let of_job = || self.running(labels.get("job").filter(|_| !is_in_pod)?);
+        let of_job = || self.running(labels.get("job").filter(|_| !is_in_pod && !is_url)?);
         of_row()
             .or_else(of_unit)
-            .or_else(|| self.listening(mapping.value(Role::Address)?))
-            .or_else(|| names.iter().find_map(|name| self.named(name)))
+            .or(probed)
+            .or_else(|| names.find_map(|(_, name)| self.named(name)))
             .or_else(of_job)
     }
 
@@ -122,26 +147,6 @@ impl<'a> Host<'a> {
         self.only(|service| runs(service, &|own| own == product.name()))
             .or_else(|| self.only(|service| runs(service, &is_of_product)))
     }
-
-    /// Returns the service that has the port of an address or URL.
-    fn listening(&self, address: &str) -> Option<ServiceName> {
-        let port = port_of(address)?;
-        self.only(|service| {
-            let checks = self.config.telemetry.health.iter();
-            let checks = checks.filter(|check| check.service == *service);
-            let mut targets = checks.filter_map(|c| c.http.as_deref().or(c.tcp.as_deref()));
-            self.fact(service, "port").and_then(Value::as_u64) == Some(port.into())
-                || targets.any(|target| port_of(target) == Some(port))
-        })
-    }
-}
-
-fn port_of(address: &str) -> Option<u16> {
-    let url = match address.contains("://") {
-        true => Url::parse(address),
-        false => Url::parse(&format!("tcp://{address}")),
-    };
-    url.ok()?.port_or_known_default()
 }
 
 /// Adds the host's own reading if that shows the resource as nearly used up. A busy CPU is no
@@ -161,8 +166,8 @@ fn confirmed(event: Event, snapshot: &Value) -> Event {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hale_model::Timestamp;
     use hale_model::signal::{Signal, SignalState, Upstream};
-    use hale_model::{Level, Timestamp};
     use serde_json::json;
 
     const CONFIG: &str = r#"
@@ -192,7 +197,11 @@ mod tests {
             state: SignalState::Firing,
             hosts: vec![],
             service: None,
-            level: Level::Error,
+            level: if name.starts_with("Target") {
+                Level::Error
+            } else {
+                Level::Critical
+            },
             name: name.into(),
             message: "it fires".into(),
         };
@@ -207,7 +216,12 @@ mod tests {
             dropped: 0,
             is_extra: false,
         };
-        interpret(&config.settled("db-1").unwrap(), &mut batch);
+        let locate = |_: &Event, address: &str| match address {
+            "http://db-1:8000/" => "shop".parse().ok(),
+            "db-1:9100" => "node".parse().ok(),
+            _ => None,
+        };
+        interpret(&config.settled("db-1").unwrap(), &locate, &mut batch);
         batch.events[0].check_against_kind().unwrap();
         batch.events.remove(0)
     }
@@ -222,6 +236,8 @@ mod tests {
             NodeSystemdServiceFailed job=node name=backup.service -> backup unit_failed
             BlackboxProbeFailed job=blackbox instance=http://db-1:8000/ -> shop service_down
             BlackboxProbeFailed job=blackbox instance=https://db-1/ -> - -
+            BlackboxProbeFailed job=shop instance=https://shop.partner.example/ -> - -
+            ShopIsSlow instance=http://db-1:8000/ -> shop -
             TargetDown instance=db-1:9100 -> node service_down
             CheckoutFails job=node -> shop service_down
             RedisDown job=redis -> - -
@@ -233,6 +249,27 @@ mod tests {
             let service = event.service.as_ref().map_or("-", |s| s.as_str());
             let symptom = event.alert_symptom().map_or("-", |s| s.name);
             assert_eq!(format!("{service} {symptom}"), expected, "{alert}");
+        }
+    }
+
+    #[test]
+    fn only_a_critical_alert_that_a_local_service_is_down_is_an_outage() {
+        for (alert, seconds) in [
+            ("BlackboxProbeFailed instance=http://db-1:8000/", Some(360)),
+            ("GatusDown instance=http://db-1:8000/", Some(180)),
+            ("BlackboxProbeFailed hale_service=unknown", None),
+            (
+                "BlackboxSslCertificateExpired instance=http://db-1:8000/",
+                None,
+            ),
+            ("TargetDown instance=db-1:9100", None),
+        ] {
+            let outage = interpreted(alert).outage_alert();
+            assert_eq!(
+                outage.map(|o| o.resolves_within.as_secs()),
+                seconds,
+                "{alert}"
+            );
         }
     }
 

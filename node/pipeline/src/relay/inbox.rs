@@ -121,7 +121,11 @@ pub(crate) fn event(upstream: Upstream, signal: &Signal, at: Timestamp) -> Event
         "id",
         is_firing.then(|| signal_id(upstream, &signal.key).short()),
     )
-    .with("labels", labels);
+    .with("labels", labels)
+    .with(
+        "started_at_ms",
+        (upstream == Upstream::Alertmanager).then(|| signal.at.as_millis()),
+    );
     if let Some(workload) = event.workload() {
         event.origin = format!("kubernetes {workload}");
     }

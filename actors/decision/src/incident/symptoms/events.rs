@@ -1,5 +1,6 @@
 //! Classifies events by their kind and fields. Text can lower an urgency, but never raises one.
 
+use super::restated::Restatement;
 use super::sign::{End, REQUESTS_DELAY, Sign, value_of};
 use super::statement::{self, field};
 use hale_model::Urgency::{Notice, Page};
@@ -75,7 +76,7 @@ pub(in crate::incident) fn of_event(event: &Event, observed: &Observed) -> Sign 
                 Some(id) => {
                     let object = format!("{}#{id}", event.template);
                     Sign {
-                        restates: event.restated_keys(),
+                        restates: Restatement::of(event),
                         ..sign("alert", &object, Alert, urgency, End::Absent)
                     }
                 }

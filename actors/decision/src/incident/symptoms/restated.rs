@@ -3,7 +3,8 @@
 
 use super::Tracker;
 use hale_model::event::matches_wildcard;
-use hale_model::{Symptom, Timestamp, Urgency};
+use hale_model::signal::OutageAlert;
+use hale_model::{Event, Symptom, Timestamp, Urgency};
 use std::time::Duration;
 
 /// An alert and a symptom are one fault if they begin within this time. Rules wait up to 15 min.
@@ -11,22 +12,62 @@ const MAX_ONSET_GAP: Duration = Duration::from_secs(30 * 60);
 /// An alert that outlasts the symptom by more than this shows something that Hale does not see.
 /// Alertmanager delays a resolution by up to its `group_interval`, 5 min by default.
 const MAX_RESOLUTION_LAG: Duration = Duration::from_secs(6 * 60);
+/// An outage that has lasted this long has paged, with the default deadline.
+const PAGED_PERIOD: Duration = Duration::from_secs(60);
 
-/// Returns whether a symptom is measured harm, and its key matches one of an alert's patterns.
-pub(in crate::incident) fn is_restated(symptom: &Symptom, patterns: &[String]) -> bool {
-    symptom.is_measured_harm() && patterns.iter().any(|p| matches_wildcard(p, &symptom.key))
+/// What an alert may restate.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(in crate::incident) struct Restatement {
+    /// Patterns for the keys of the measured symptoms that show the same fault.
+    patterns: Vec<String>,
+    outage: Option<OutageAlert>,
+}
+
+impl Restatement {
+    pub(in crate::incident) fn of(event: &Event) -> Option<Self> {
+        let (patterns, outage) = (event.restated_keys(), event.outage_alert());
+        (!patterns.is_empty()).then_some(Self { patterns, outage })
+    }
+
+    /// Returns whether the alert shows no more than a symptom does. `is_fixed` says whether a run has
+    /// ended that.
+    pub(in crate::incident) fn covers(
+        &self,
+        now: Timestamp,
+        own: &Symptom,
+        is_fixed: bool,
+    ) -> bool {
+        let is_same =
+            own.is_measured_harm() && self.patterns.iter().any(|p| matches_wildcard(p, &own.key));
+        let (Some(end), Some(alert)) = (own.ended_at, self.outage) else {
+            return is_same
+                && own
+                    .ended_at
+                    .is_none_or(|at| now.since(at) <= MAX_RESOLUTION_LAG);
+        };
+
+        // No one has heard of the brief failure of an ordinary restart, and the alert may be the only
+        // sign that the new process is broken. So it waits only for a verification that is under way.
+        let has_paged = end.since(own.onset().min(alert.started_at)) >= PAGED_PERIOD;
+        let may_wait = is_fixed || has_paged || now.since(end) <= OutageAlert::ONSET_LAG;
+        is_same && may_wait && alert.failed_since(now) <= end
+    }
 }
 
 impl Tracker {
-    /// Takes a firing alert's key and the patterns for the keys that it restates.
-    pub(super) fn defer_to_measurement(&mut self, now: Timestamp, key: &str, patterns: &[String]) {
+    /// Takes a firing alert's key and what it may restate.
+    pub(super) fn defer_to_measurement(
+        &mut self,
+        now: Timestamp,
+        (key, restatement): &(String, Restatement),
+        is_fixed: bool,
+    ) {
         let Some(since) = self.tracked.get(key).map(|alert| alert.symptom.since) else {
             return;
         };
         let is_same_fault = |own: &Symptom| {
-            is_restated(own, patterns)
-                && since.since(own.since).max(own.since.since(since)) <= MAX_ONSET_GAP
-                && (own.ended_at).is_none_or(|at| now.since(at) <= MAX_RESOLUTION_LAG)
+            since.since(own.since).max(own.since.since(since)) <= MAX_ONSET_GAP
+                && restatement.covers(now, own, is_fixed)
         };
         if self.tracked.values().any(|t| is_same_fault(&t.symptom))
             && let Some(alert) = self.tracked.get_mut(key)
@@ -132,6 +173,47 @@ mod tests {
         assert_eq!(correlator.open().count(), 0);
         assert_eq!(after(&mut correlator, &passing(40, &late)), None);
         assert_eq!(after(&mut correlator, &passing(400, &late)), Some(Page));
+    }
+
+    /// Fails a check until second `end`, with an alert that fires from `start`. Returns the second at
+    /// which the alert is urgent.
+    fn urgent_at(end: i64, start: i64, is_fixed: bool) -> Option<i64> {
+        let alert = alert(Some("shop"), "service_down")
+            .with("started_at_ms", cycle(start, &[], &[]).at.as_millis())
+            .with("resolves_within_seconds", 200);
+        let mut correlator = Correlator::new(Settings::default());
+        (0..600).find(|&second| {
+            let at = cycle(second, &[], &[]).at;
+            let mut events = Vec::from_iter((second >= start).then(|| alert.clone()));
+            events.extend((second < end).then(failing));
+            events.iter_mut().for_each(|event| event.at = at);
+
+            let open = correlator.open().next().map(|incident| incident.id.clone());
+            if let Some(id) = open.filter(|_| is_fixed && second == end + 2) {
+                correlator.confirm_recovery(&id);
+            }
+            let observed = match second < end {
+                true => cycle(second, &[], &events),
+                false => passing(second, &events),
+            };
+            after(&mut correlator, &observed) == Some(Page)
+        })
+    }
+
+    #[test]
+    fn an_ordinary_restart_does_not_hide_the_alert_that_follows_it() {
+        assert_eq!(urgent_at(4, 40, false), Some(40));
+        assert_eq!(urgent_at(4, 20, false), Some(35));
+        assert_eq!(urgent_at(4, 2, false), Some(35));
+    }
+
+    #[test]
+    fn an_alert_has_time_to_resolve_after_a_fix_or_a_page_unless_it_began_later() {
+        for (end, is_fixed) in [(10, true), (100, false)] {
+            assert_eq!(urgent_at(end, 5, is_fixed), Some(end + 201));
+            assert_eq!(urgent_at(end, end + 20, is_fixed), Some(end + 201));
+            assert_eq!(urgent_at(end, end + 40, is_fixed), Some(end + 40));
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! One observation of a symptom, and the measurement that ends the symptom.
 
+use super::restated::Restatement;
 use hale_model::{Extent, Observed, SeriesKey, ServiceName, SymptomKind, Urgency};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -16,8 +17,8 @@ pub(in crate::incident) struct Sign {
     pub(super) delay: Duration,
     /// It replaces the description of a lasting symptom only if it is more urgent.
     pub(super) is_weak: bool,
-    /// For an alert, patterns for the keys of the measured symptoms that show the same fault.
-    pub(super) restates: Vec<String>,
+    /// For an alert, the measured symptoms that show the same fault.
+    pub(super) restates: Option<Restatement>,
     pub(super) extent: Option<Extent>,
 }
 
@@ -37,7 +38,7 @@ impl Sign {
             end,
             delay: Duration::ZERO,
             is_weak: false,
-            restates: vec![],
+            restates: None,
             extent: None,
         }
     }

@@ -258,9 +258,9 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         None => None,
     };
     Ok(Evidence {
-        is_check_unproven: health.as_ref().is_some_and(|health| {
-            health.check != super::health::CLIENTS && is_unproven(facts, &health.address)
-        }),
+        is_check_unproven: health
+            .as_ref()
+            .is_some_and(|health| health.is_checked() && is_unproven(facts, &health.address)),
         snapshot,
         opened_at: log::opened_at(target),
         unit,

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// The kind of check that stands for a failure that the monitor has inferred.
 pub(super) const CLIENTS: &str = "clients";
+/// The same for a failure that only the team's outside monitoring reports.
+const OUTSIDE: &str = "outside";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves time for the facts that build on this one.
 const MAX_TIMEOUT: Duration = Duration::from_secs(4);
@@ -24,7 +26,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Health {
-    /// The kind of check: `http`, `https`, `tcp`, `unix` or `pid`, or `clients` if it [fails its clients](sources/clients.md).
+    /// The kind of check: `http`, `https`, `tcp`, `unix` or `pid`, or `clients` if it [fails its clients](sources/clients.md),
+    /// or `outside` if only [outside monitoring](sources/outside.md) shows a failure.
     pub check: &'static str,
     /// The URL, address or path that was checked.
     pub address: String,
@@ -57,15 +60,24 @@ pub struct Health {
     pub(super) was_cut_short: bool,
 }
 
+impl Health {
+    /// Returns whether only the team's outside monitoring shows the failure.
+    pub fn is_outside(&self) -> bool {
+        self.check == OUTSIDE
+    }
+
+    /// Returns whether it is the result of a check, and not a finding of the monitor.
+    pub(super) fn is_checked(&self) -> bool {
+        self.check != CLIENTS && !self.is_outside()
+    }
+}
+
 /// Checks and probes the service now, and returns its monitor's report. `runtime` is what that has just said.
 pub(crate) async fn examine(
     facts: &Facts,
     runtime: Option<Observation>,
 ) -> Result<Report, ReadError> {
-    let checked = facts
-        .health()
-        .await?
-        .filter(|health| health.check != CLIENTS);
+    let checked = facts.health().await?.filter(|health| health.is_checked());
     let checked = checked
         .map(|health| Observation::new(Source::Check, &health.address, health.error.clone()));
     let fresh = runtime.into_iter().chain(checked).collect();
@@ -132,7 +144,7 @@ pub fn addresses(target: &Target) -> std::collections::BTreeSet<String> {
     Check::all(target).iter().map(Check::address).collect()
 }
 
-/// Returns the failure that the service's clients see, or its end. If `probes`, its addresses are
+/// Returns the failure that the service's clients or outside probes see, or its end. If `probes`, its addresses are
 /// probed now.
 async fn of_clients(facts: &Facts, probes: bool) -> Option<Health> {
     let began_at = timestamp(SystemTime::now());
@@ -141,9 +153,8 @@ async fn of_clients(facts: &Facts, probes: bool) -> Option<Health> {
         false => facts.report(),
     };
 
-    let error = report
-        .fault_of_clients()
-        .map(|finding| finding.failure.clone());
+    let outside = report.outside_fault();
+    let error = (report.fault_of_clients().or(outside)).map(|finding| finding.failure.clone());
     let body = error
         .as_ref()
         .filter(|error| error.kind == FailureKind::HttpStatus);
@@ -151,7 +162,7 @@ async fn of_clients(facts: &Facts, probes: bool) -> Option<Health> {
         .and_then(|error| error.response.as_deref())
         .map(excerpt);
     (error.is_some() || report.has_just_recovered).then(|| Health {
-        check: CLIENTS,
+        check: if outside.is_some() { OUTSIDE } else { CLIENTS },
         address: String::new(),
         is_up: error.is_none(),
         problem: None,

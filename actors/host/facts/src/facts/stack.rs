@@ -40,6 +40,8 @@ pub struct Stack {
     pub loses_nothing: bool,
     /// Whether all of its clients fail, and not with a refusal or a redirect that someone may have set.
     pub fails_all_clients: bool,
+    /// Whether [outside monitoring](sources/outside.md) reports a failure that may be the service's own.
+    pub fails_outside_probe: bool,
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Stack> {
@@ -57,7 +59,13 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
     // A check program says nothing about which clients fail.
     let mut findings = super::health::examine(facts, None).await?.findings;
     findings.retain(|one| one.is_confirmed && one.source != Source::Sensor);
+
+    // A status below 500 is an answer that someone has configured. Without a status, a probe of a
+    // proxy most likely shows the failure of an upstream.
+    let is_proxy = facts.service().await?.is_some_and(|own| own.is_proxy);
+    let mut outside = findings.iter().filter(|one| one.source.is_outside());
     let mut stack = Stack {
+        fails_outside_probe: outside.any(|one| one.failure.status.map_or(!is_proxy, |s| s >= 500)),
         all_work: true,
         loses_nothing: Box::pin(loses_nothing(facts)).await?,
         fails_all_clients: findings.first().is_some_and(|one| one.is_total),

@@ -105,6 +105,7 @@ impl Monitor {
             replies: &self.replies,
             listeners: &self.listeners,
             role: &self.role,
+            relief: &self.relief,
             started_at: self.started_at,
             changed_at: self.changed_at,
             served_percent: (all > 0).then(|| (100 * served).div_ceil(all) as u8),
@@ -133,6 +134,7 @@ impl Monitor {
             checks: self.checks(now, &findings),
             passed_at: self.passed_checks().map(|(_, at)| at).max(),
             recovered_at: self.recovered_at,
+            relieved_at: self.relief.at,
             is_running: has_passed(Source::Runtime),
             served_at: flows.filter_map(|(_, flow)| flow.served_at).max(),
             served_percent: judge.served_percent,
@@ -167,7 +169,7 @@ impl Monitor {
         });
         let fails_clients = findings
             .iter()
-            .any(|one| one.is_confirmed && one.source.is_inferred());
+            .any(|one| one.is_confirmed && (one.source.is_inferred() || one.source.is_outside()));
         Some(Checks {
             failing_at: failing
                 .iter()

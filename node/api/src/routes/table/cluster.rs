@@ -9,6 +9,7 @@ use crate::response::envelopes::Health;
 use crate::response::untyped::*;
 use crate::routes::parts::*;
 use crate::routes::{Access, Content, Pace, Reach, Route};
+use crate::uptime::{GatusMessage, KumaMessage};
 use hale_model::access::Role;
 
 pub(super) fn routes() -> Vec<Route> {
@@ -82,6 +83,16 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Operator, Reach::Cluster)
             .body(json::<alertmanager::AlertmanagerMessage>())
             .json(async |c| c.backend().receive_alerts(c.body()?).await),
+        post("/v1/alerts/uptime-kuma", "receive_kuma_alert")
+            .about("Opens or resolves an incident from an Uptime Kuma webhook message")
+            .needs(Role::Operator, Reach::Cluster)
+            .body(json::<KumaMessage>())
+            .json(async |c| c.backend().receive_alerts(c.body::<KumaMessage>()?.into()).await),
+        post("/v1/alerts/gatus", "receive_gatus_alert")
+            .about("Opens or resolves an incident from a custom alert of Gatus")
+            .needs(Role::Operator, Reach::Cluster)
+            .body(json::<GatusMessage>())
+            .json(async |c| c.backend().receive_alerts(c.body::<GatusMessage>()?.into()).await),
         get("/v1/silences", "silences")
             .about("Lists the active silences")
             .needs(Role::Viewer, Reach::Any)

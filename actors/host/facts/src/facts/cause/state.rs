@@ -106,7 +106,7 @@ fn is_silent(kind: Kind, evidence: &Evidence) -> bool {
         health.failure,
         Some(FailureKind::SomeRequestsFail | FailureKind::WrongAnswer)
     );
-    health.status.is_none() && !has_responses && !evidence.service.is_proxy
+    health.status.is_none() && !has_responses && !health.is_outside() && !evidence.service.is_proxy
 }
 
 #[cfg(test)]
