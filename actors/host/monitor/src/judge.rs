@@ -64,8 +64,13 @@ impl Judge<'_> {
 
         // What clients show casts doubt only while it keeps happening.
         let is_confirmed = self.is_confirmed(key, series);
-        let is_hint = source.is_hint() && !(*source == Source::NewError && self.is_workers(series))
-            || matches!(subject, Subject::Route(..)) && !self.has_agreement(key, series);
+        let is_hint = match (source, subject) {
+            (Source::SmallerReplies, _) | (_, Subject::Route(..)) => {
+                !self.has_agreement(key, series)
+            }
+            (Source::NewError, _) => !self.is_workers(series),
+            _ => source.is_hint(),
+        };
         let is_faint = series.count == 1 || self.now.since(series.latest) >= PERSISTENCE;
         if !is_confirmed && (is_hint || source.is_provokable() && is_faint) {
             return None;

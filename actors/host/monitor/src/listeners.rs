@@ -38,8 +38,13 @@ pub(crate) struct Listeners {
 
 impl Listeners {
     pub(crate) fn note_client(&mut self, now: Timestamp, port: u16) {
-        if let Some(listener) = self.known.get_mut(&Endpoint::Tcp(port)) {
+        let endpoint = Endpoint::Tcp(port);
+        if let Some(listener) = self.known.get_mut(&endpoint) {
             listener.used_at = Some(now);
+            // The listeners are inspected rarely, but a client shows one to be open too.
+            if self.open.contains(&endpoint) {
+                listener.seen_at = now;
+            }
         }
     }
 
@@ -101,6 +106,14 @@ mod tests {
     fn only_a_fixed_port_with_clients_is_missed() {
         assert_eq!(lost_after(&[&[Tcp(53), Udp(53)]]), []);
         assert_eq!(lost_after(&[&[Tcp(953)]]), [Tcp(53), Udp(53)]);
+    }
+
+    #[test]
+    fn clients_show_that_a_listener_has_lasted_between_inspections() {
+        let (mut listeners, at) = (Listeners::default(), Timestamp::from_secs);
+        listeners.update(at(0), &[Tcp(80), Tcp(81)]);
+        listeners.note_client(at(40), 81);
+        assert_eq!(listeners.update(at(41), &[Tcp(80)]), [Tcp(81)]);
     }
 
     #[test]

@@ -234,6 +234,18 @@ fn smaller_exchanges_need_a_new_error_and_spammers_do_not_hide_them() {
 }
 
 #[test]
+fn smaller_exchanges_with_a_new_error_cast_doubt_before_they_count() {
+    let refused = || connections(&[(1, [80, 300])]);
+    let (mut plain, mut erring) = (mail_in_use(), mail_in_use());
+    assert_eq!(plain.run(12, |_| vec![refused()]), None);
+    assert_eq!(erring.run(12, |_| vec![refused(), error()]), None);
+
+    assert!(!plain.report("shop").is_amiss());
+    let verdict = erring.report("shop").verdict(erring.now());
+    assert!(matches!(verdict, Verdict::Doubtful(_)), "{verdict:?}");
+}
+
+#[test]
 fn a_short_message_in_place_of_every_page_counts_after_a_change() {
     for (sizes, has_changed, fails) in [
         ([300, 300], true, true),
