@@ -1,6 +1,6 @@
 metadata:
   name: service_restart_last_resort
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Restart a failing service for which no other playbook applies.
   description: >
     A service is failing and no other playbook applies. Nothing shows that a restart treats the cause, but nothing
@@ -41,16 +41,31 @@ pre_execution_checks:
     fail_action: escalate
     reason: The unit is masked or disabled, this host is a standby, or a start would stop another unit.
   # A unit in a crash loop is always in transition, and has no work to lose.
-  - { use: may_restart, name: running, when: "!facts.?unit.?is_crash_looping.orValue(false)" }
+  - use: may_restart
+    name: running
+    when: facts.service.can_restart && !facts.?unit.?is_crash_looping.orValue(false)
   - name: config_is_valid
     type: service
     operation: test_config
+    when: facts.service.can_restart
     timeout: 25s
     fail_action: escalate
     reason: The configuration fails its test, so the service would not come back.
 
 steps:
-  - { name: restart, type: service, operation: restart, timeout: 90s, fail_action: escalate }
+  - name: restart
+    type: service
+    when: facts.service.can_restart
+    operation: restart
+    timeout: 90s
+    fail_action: escalate
+  - name: restart_container
+    type: services
+    when: "!facts.service.can_restart"
+    operation: restart
+    names: ${service.name}
+    timeout: 3m
+    fail_action: escalate
 
 verification:
   - use: service_is_healthy

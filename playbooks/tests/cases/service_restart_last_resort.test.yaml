@@ -11,6 +11,13 @@ cases:
   - name: restarts a service that fails for no known cause
     expect: { outcome: runs, steps: [restart] }
 
+  - name: restarts a container too
+    facts:
+      service: { can_restart: false }
+      unit: null
+      container: { state: running, is_job: false }
+    expect: { outcome: runs, steps: [restart_container] }
+
   - name: does not restart an overloaded service
     facts: { cause: { kind: busy, restart: harms } }
     expect: { outcome: declines, because: cause_allows_restart }
