@@ -5,6 +5,7 @@ use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::guards::UNREADABLE;
 use crate::run::ActionResult;
 use hale_host::systemd::{self, Operation};
+use hale_host::unit::shutdown;
 use hale_host::unit::{intentionally_stopped, last_run, settle_delay, start_blocker};
 use hale_host::work::hazard;
 use hale_host::{Clients, Error, Properties, ReadError, Systemd, proc};
@@ -49,6 +50,7 @@ pub(super) async fn operate(
         clients: &attempt.tools.resources.clients,
         unit,
         expect_state,
+        is_hung: operation == UnitOperation::Restart && Box::pin(is_hung(attempt, unit)).await,
         stop: attempt.stop.clone(),
     };
     let result = match operation {
@@ -67,6 +69,17 @@ pub(super) async fn operate(
     Ok(result.unwrap_or_else(|error| command::failure(&error)))
 }
 
+/// Returns whether the incident has shown that this unit does not respond, and it holds no data.
+async fn is_hung(attempt: &Attempt<'_>, unit: &str) -> bool {
+    let facts = crate::facts::about(attempt.env, &attempt.tools.resources);
+    let target = facts.target();
+    let is_own = target.text("unit") == Some(unit)
+        && target.incident["service"].as_str() == target.text("name");
+    let mut events = target.incident["events"].as_array().into_iter().flatten();
+    let has_timed_out = events.any(|event| event["fields"]["cause"] == "timeout");
+    is_own && has_timed_out && matches!(facts.store().await, Ok(None))
+}
+
 /// Rejects a name that systemd's tools would read as an option or a pattern.
 pub(super) fn checked_name(unit: &str) -> Result<&str, ActionError> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:@\\".contains(c);
@@ -83,6 +96,7 @@ struct UnitJob<'a> {
     clients: &'a Clients,
     unit: &'a str,
     expect_state: Option<&'a str>,
+    is_hung: bool,
     stop: Stop,
 }
 
@@ -94,10 +108,12 @@ impl UnitJob<'_> {
             _ => None,
         };
         let mut applying = Box::pin(self.systemd.apply(operation, self.unit));
-        let deadlock = Box::pin(hale_host::unit::shutdown::until_deadlocked(
-            &self.systemd,
-            self.unit,
-        ));
+        let deadlock = Box::pin(async {
+            tokio::select! {
+                () = shutdown::until_deadlocked(&self.systemd, self.unit) => {}
+                () = shutdown::until_stuck(&self.systemd, self.unit), if self.is_hung => {}
+            }
+        });
         let (mut applied, was_killed) = tokio::select! {
             applied = &mut applying => (applied, false),
             () = deadlock, if operation == Operation::Restart => {

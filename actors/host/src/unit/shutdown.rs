@@ -21,6 +21,17 @@ pub async fn until_deadlocked(systemd: &Systemd, unit: &str) {
     }
 }
 
+/// Returns once a unit is stopping, its processes do nothing, and systemd would only wait before it
+/// kills them. A process that sleeps may still mean to finish, so this is for one that is known to hang.
+pub async fn until_stuck(systemd: &Systemd, unit: &str) {
+    loop {
+        until_motionless(unit).await;
+        if doomed(systemd, unit).await.is_some() {
+            return;
+        }
+    }
+}
+
 /// Returns once the processes that a unit has now have done nothing for a while. It never returns
 /// after they have ended, so it cannot take their successors for them.
 pub fn until_motionless(unit: &str) -> impl Future<Output = ()> + use<> {
@@ -57,6 +68,15 @@ pub fn until_motionless(unit: &str) -> impl Future<Output = ()> + use<> {
 }
 
 async fn locked_threads(systemd: &Systemd, unit: &str) -> Option<Vec<usage::Thread>> {
+    let pids = doomed(systemd, unit).await?;
+    let is_locked = |pid: &i32| usage::is_locked(*pid).unwrap_or(false);
+    pids.iter()
+        .all(is_locked)
+        .then(|| usage::threads(&pids).ok())?
+}
+
+/// Returns the processes of a stopping unit, if systemd will kill them after its timeout.
+async fn doomed(systemd: &Systemd, unit: &str) -> Option<Vec<i32>> {
     let properties = "SubState,ControlPID,SendSIGKILL,TimeoutStopUSec,KillMode";
     let shown = systemd.show_one(unit, properties).await.ok()?;
     let mut pids = proc::in_unit(unit).ok()?;
@@ -66,7 +86,5 @@ async fn locked_threads(systemd: &Systemd, unit: &str) -> Option<Vec<usage::Thre
         && shown.get("SendSIGKILL") == "yes"
         && shown.get("TimeoutStopUSec") != "infinity"
         && matches!(shown.get("KillMode"), "control-group" | "mixed");
-    let is_locked = |pid: &i32| usage::is_locked(*pid).unwrap_or(false);
-    (will_kill && !pids.is_empty() && pids.iter().all(is_locked))
-        .then(|| usage::threads(&pids).ok())?
+    (will_kill && !pids.is_empty()).then_some(pids)
 }
