@@ -197,6 +197,9 @@ async fn a_timeout_or_stop_cancels_the_query_on_the_server() {
         end
     );
     assert_eq!(r.status, StepStatus::Interrupted);
+
+    // PostgreSQL signals the process and then its group, so an immediate query may be cancelled too.
+    until_waiting(&tools_for(&cluster), "PgSleep", 0).await;
     until_waiting(&tools, "PgSleep", 0).await;
 }
 
