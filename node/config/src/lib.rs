@@ -1,5 +1,5 @@
-//! The node's configuration: one TOML file in which every field has a default and unknown fields
-//! are rejected.
+//! The node's configuration: a TOML file and its fragments, in which every field has a default and
+//! unknown fields are rejected.
 
 pub mod access;
 pub mod alerts;
@@ -9,6 +9,7 @@ mod discovery;
 pub mod embeddings;
 pub mod error;
 pub mod found;
+pub mod fragments;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod heartbeat;

@@ -2,36 +2,51 @@
 
 use super::Config;
 use super::error::{ConfigError, invalid};
+use super::fragments::{self, unreadable};
 use super::written::Written;
 use hale_model::HostName;
 use hale_telemetry::discovery::units::qualified_name;
 use std::path::Path;
 
 impl Config {
-    /// Reads and parses a configuration file.
+    /// Reads and parses a configuration file, with its [fragments].
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
-            path: path.to_owned(),
-            source,
-        })?;
-        Self::parse(path, &text)
+        let text = std::fs::read_to_string(path).map_err(unreadable(path))?;
+        let (config, others) = (Self::parse(path, &text)?, fragments::list(path)?);
+        if others.is_empty() {
+            return Ok(config);
+        }
+
+        // Each is parsed by itself first, so that an error names its file and line.
+        let mut all: toml::Table = toml::from_str(&text).map_err(malformed(path))?;
+        for other in &others {
+            let text = std::fs::read_to_string(other).map_err(unreadable(other))?;
+            Self::parse(other, &text)?;
+            fragments::merge(&mut all, toml::from_str(&text).map_err(malformed(other))?);
+        }
+        let mut config: Self = all
+            .try_into()
+            .map_err(malformed(&fragments::directory(path)))?;
+        config.share_with_library();
+        Ok(config)
     }
 
-    /// Parses the contents of a configuration file. `path` is used only in errors.
+    /// Parses the contents of one file. `path` is used only in errors.
     pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        let mut config: Self = toml::from_str(text).map_err(|source| ConfigError::Parse {
-            path: path.to_owned(),
-            source: Box::new(source),
-        })?;
+        let mut config: Self = toml::from_str(text).map_err(malformed(path))?;
         config.share_with_library();
         Ok(config)
     }
 
     /// Returns whether `test` holds for any environment variable that a readable file names.
     pub fn any_variable(path: &Path, test: &dyn Fn(&str) -> bool) -> bool {
-        let text = std::fs::read_to_string(path).unwrap_or_default();
-        let table = text.parse::<toml::Table>();
-        table.is_ok_and(|table| any_variable("", &table.into(), test))
+        let mut files = fragments::list(path).unwrap_or_default();
+        files.push(path.to_owned());
+        files.iter().any(|file| {
+            let text = std::fs::read_to_string(file).unwrap_or_default();
+            let table = text.parse::<toml::Table>();
+            table.is_ok_and(|table| any_variable("", &table.into(), test))
+        })
     }
 
     /// Resolves the values that depend on the machine's host name or on other sections, then
@@ -73,6 +88,13 @@ impl Config {
                 .or_insert_with(|| value.clone());
         }
         Ok(())
+    }
+}
+
+fn malformed(path: &Path) -> impl Fn(toml::de::Error) -> ConfigError {
+    move |source| ConfigError::Parse {
+        path: path.to_owned(),
+        source: Box::new(source),
     }
 }
 
