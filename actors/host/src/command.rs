@@ -243,6 +243,13 @@ impl Runner {
         self
     }
 
+    /// Adds a variable to the environment.
+    #[must_use]
+    pub fn variable(mut self, name: &str, value: String) -> Self {
+        self.env.insert(name.into(), value);
+        self
+    }
+
     /// Sets the working directory.
     #[must_use]
     pub fn cwd(mut self, cwd: impl Into<PathBuf>) -> Self {

@@ -4,7 +4,7 @@
 //! the parsers are pure.
 
 pub mod aws;
-pub(crate) mod checks;
+pub mod checks;
 pub(crate) mod clients;
 pub(crate) mod containers;
 pub(crate) mod directories;

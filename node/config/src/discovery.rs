@@ -259,14 +259,16 @@ impl Config {
                     .iter()
                     .find(|(_, other)| text(other, "unit") == Some(unit))
             });
-            let has_command = telemetry
-                .checks
-                .iter()
-                .any(|check| check.service.as_ref() == Some(service));
+            let checks = telemetry.checks.iter();
+            let mut checks = checks.filter(|check| check.service.as_ref() == Some(service));
+            let has_command = checks.clone().any(|check| check.every.is_none());
             let sensors = [
                 monitored::has_database_sensor(telemetry, service)
                     .then_some("its responses to queries"),
                 has_command.then_some("a check program"),
+                checks
+                    .any(|check| check.every.is_some())
+                    .then_some("a heartbeat"),
             ];
             telemetry.clients.push(ClientsConfig {
                 service: service.clone(),

@@ -37,6 +37,11 @@ pub fn series_matches(pattern: &str, series: &SeriesKey) -> bool {
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &MetricStep) -> Tried {
     let (pattern, env) = (attempt.text(&step.series)?, attempt.env);
+
+    // A retry of this step should not find the same result of a failing check program.
+    if pattern.starts_with("check.") {
+        attempt.tools.resources.monitoring.request_recheck();
+    }
     let readings = (attempt.tools.lookups.readings)(pattern.clone()).await;
     let (condition, max_age, now) = (&step.condition, step.max_age, super::now());
     Ok(check(&pattern, &readings, condition, max_age, now, env))

@@ -36,19 +36,23 @@ impl Shared {
         }
     }
 
-    /// Waits for the next result of a service's failing check programs, sensors and scraped probes, because
-    /// one from before this moment says nothing about the run. Returns the name of one that has none.
+    /// Waits for the next result of a service's failing check programs, heartbeats, sensors and scraped probes,
+    /// because one from before this moment says nothing about the run. Returns the name of one that has none.
     async fn await_sensors(&self, service: &ServiceName) -> Option<String> {
         let (began, deadline) = (wall(), Instant::now() + SENSOR_TIMEOUT);
+        let monitoring = &self.tools.resources.monitoring;
+        monitoring.request_recheck();
         loop {
-            let report = self.tools.resources.monitoring.report(service.as_str());
-            let sensors = report
-                .findings
-                .into_iter()
-                .filter(|one| matches!(one.source, Source::Sensor | Source::Scrape));
+            let findings = monitoring.report(service.as_str()).findings.into_iter();
+            let sensors = findings.filter(|one| {
+                matches!(
+                    one.source,
+                    Source::Sensor | Source::Awaited | Source::Scrape
+                )
+            });
             let newest = sensors
                 .max_by_key(|one| one.latest)
-                .filter(|one| one.latest < began)?;
+                .filter(|one| one.latest < began || one.source == Source::Awaited)?;
             if Instant::now() >= deadline {
                 return Some(newest.subject);
             }

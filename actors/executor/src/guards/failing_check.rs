@@ -112,7 +112,13 @@ impl Guards<'_> {
     async fn unproven_check(&self, subject: &Subject) -> Reading {
         let checks = self.failing_checks(subject).await;
         let unproven = match (checks, subject.container().await?) {
-            (Some(checks), _) if checks.passed_at.is_none() => health::addresses(&subject.config),
+            (Some(checks), _) if checks.passed_at.is_none() => {
+                let teams = self.terms(subject).await.checks.into_iter();
+                let programs = teams.filter(|one| one.is_program && one.is_failing);
+                let mut all = health::addresses(&subject.config);
+                all.extend(programs.map(|one| health::sensor_id(&one.name)));
+                all
+            }
             (None, Some(c)) if c.health == Health::Unhealthy && !c.has_passed => [c.id].into(),
             _ => return Ok(None),
         };

@@ -377,7 +377,9 @@ fn family(source: Source) -> Vec<Source> {
         Source::Runtime | Source::Stopped | Source::Transition => {
             vec![Source::Runtime, Source::Stopped, Source::Transition]
         }
-        Source::Sensor | Source::Warning => vec![Source::Sensor, Source::Warning],
+        Source::Sensor | Source::Awaited | Source::Warning => {
+            vec![Source::Sensor, Source::Awaited, Source::Warning]
+        }
         _ if source.is_probe() => vec![Source::Probe, Source::SuspectAnswer, Source::ChangedAnswer],
         _ => vec![source],
     }

@@ -40,6 +40,7 @@ pub enum Source {
     ChangedAnswer,
     SmallerReplies,
     NewError,
+    Awaited,
     Warning,
     Scrape,
     Alert,
@@ -80,7 +81,7 @@ impl Source {
             Self::Runtime | Self::Stopped | Self::Transition => (1, none, Nothing, never, false),
             Self::Url | Self::Check => (2, none, Nothing, never, false),
             Self::Sensor | Self::Start => (1, none, Nothing, never, false),
-            Self::Warning => (1, none, Impossible, never, false),
+            Self::Awaited | Self::Warning => (1, none, Impossible, never, false),
             Self::Scrape => (2, none, Nothing, never, false),
             Self::Alert => (1, none, Nothing, never, false),
             Self::Probe => (2, MOMENT, Nothing, COINCIDENCE, false),
@@ -106,7 +107,10 @@ impl Source {
 
     /// Returns whether it is a check, which can also show that the service works.
     pub fn is_check(self) -> bool {
-        matches!(self, Self::Url | Self::Check | Self::Sensor | Self::Warning)
+        matches!(
+            self,
+            Self::Url | Self::Check | Self::Sensor | Self::Awaited | Self::Warning
+        )
     }
 
     /// Returns whether it is an answer to one of Hale's probes.
@@ -120,7 +124,7 @@ impl Source {
     /// Returns whether Hale infers it, because neither the runtime nor a check reports it. Such a
     /// finding is reported as the check `SERVICE:clients`.
     pub fn is_inferred(self) -> bool {
-        self > Self::Sensor && self < Self::Warning
+        self > Self::Sensor && self < Self::Awaited
     }
 
     /// Returns whether the team's outside monitoring reports it, which Hale cannot ask again.
@@ -149,7 +153,7 @@ mod tests {
     use super::*;
     use hale_model::human::span;
 
-    const DESCRIPTIONS: [(Source, &str); 20] = [
+    const DESCRIPTIONS: [(Source, &str); 21] = [
         (
             Source::Runtime,
             "It has exited, loops or has failed to start.",
@@ -157,7 +161,11 @@ mod tests {
         (Source::Url, "Your URL fails."),
         (
             Source::Sensor,
-            "Your check program or a database sensor fails.",
+            "Your check program fails for the second time in a row, a heartbeat is late, or a database sensor fails.",
+        ),
+        (
+            Source::Awaited,
+            "A late heartbeat has not had its time since a restart.",
         ),
         (Source::Warning, "Your check program warns."),
         (Source::Scrape, "A [scraped probe](outside.md) of it fails."),

@@ -8,6 +8,7 @@
 //! | `served` | what a service's logs, connections and queues show about its clients |
 //! | `monitoring` | the handle through which a node's sensors and facts reach its services |
 //! | `health` | health checks and probes |
+//! | `pings` | the latest ping of each heartbeat |
 //! | `feed` | passes observations to the monitors, and records them |
 
 mod feed;
@@ -15,6 +16,8 @@ mod feed;
 pub mod fuzz;
 pub mod health;
 mod monitoring;
+mod pings;
 pub mod served;
 
 pub use monitoring::{Coverage, Lines, Monitoring, Service};
+pub use pings::Pings;

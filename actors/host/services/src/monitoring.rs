@@ -3,12 +3,13 @@
 use crate::feed::{Feed, Hub};
 use crate::health::answers::{Prober, Store};
 use crate::health::{Attempt, Failure, Probe};
+use crate::pings::Pings;
 use futures_util::future::join_all;
 use hale_host::Target;
-use hale_model::ServiceName;
 use hale_model::sync::lock;
+use hale_model::{ServiceName, Timestamp};
 use hale_monitor::traffic::Periods;
-use hale_monitor::{Input, Observation, Report, Standing};
+use hale_monitor::{Input, Monitor, Observation, Report, Standing};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -26,6 +27,10 @@ pub struct Monitoring {
     hub: Arc<Hub>,
     answers: Arc<Store>,
     services: Arc<Mutex<BTreeMap<String, Arc<Service>>>>,
+    /// The pings of its heartbeats.
+    pub pings: Pings,
+    /// When a fresh result of the failing check programs was last wanted.
+    recheck: Arc<Mutex<Option<Timestamp>>>,
 }
 
 /// One of them.
@@ -64,7 +69,8 @@ impl Monitoring {
         Self {
             hub: Arc::new(Hub::recording_to(&directory.join(RECORDING_FILE))),
             answers: Arc::new(Store::open(directory.join(ANSWERS_FILE))),
-            services: Arc::default(),
+            pings: Pings::open(directory),
+            ..Self::default()
         }
     }
 
@@ -121,6 +127,28 @@ impl Monitoring {
     /// Passes on what a source has seen of a service.
     pub fn take(&self, name: &str, input: Input) -> Standing {
         self.feed(name).take(input)
+    }
+
+    /// Asks a service's monitor for something that its report lacks.
+    pub fn read<T>(&self, name: &str, read: impl FnOnce(&Monitor) -> T) -> T {
+        self.feed(name).with(|monitor| read(monitor))
+    }
+
+    /// Asks for a fresh result of the failing check programs, which otherwise run ever more rarely.
+    pub fn request_recheck(&self) {
+        *lock(&self.recheck) = Some(hale_host::time::now());
+    }
+
+    /// Returns when such a result was last requested, or became outdated by a change of the service.
+    pub fn recheck_wanted_at(&self, service: Option<&ServiceName>) -> Option<Timestamp> {
+        let changed_at = service.and_then(|name| self.read(name.as_str(), Monitor::changed_at));
+        changed_at.max(*lock(&self.recheck))
+    }
+
+    /// Takes the wording of an error that a service has just logged. Returns whether a probe is its cause.
+    pub fn has_provoked(&self, name: &str, wording: &str) -> bool {
+        let service = lock(&self.services).get(name).cloned();
+        service.is_some_and(|service| service.prober.has_provoked(wording))
     }
 
     /// Passes on lines to the services whose clients are watched.

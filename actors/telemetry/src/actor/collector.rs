@@ -362,8 +362,17 @@ impl Collector {
         }
     }
 
-    /// Adds the latest journal lines of failing services, so that each line is reported once.
+    /// Removes the errors that a probe has provoked, and adds the latest journal lines of failing
+    /// services, so that each line is reported once.
     async fn complete(&mut self, events: &mut Vec<Event>, at: Timestamp) {
+        events.retain(|event| {
+            let service = event
+                .service
+                .as_ref()
+                .filter(|_| event.kind == EventKind::Log);
+            !service
+                .is_some_and(|name| self.monitoring.has_provoked(name.as_str(), &event.template))
+        });
         self.duplicates.remove_followed(events, at);
         let mut queried = self.journal.explain(events, at).await;
         self.duplicates.remove_queried(&mut queried);

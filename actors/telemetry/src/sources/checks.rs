@@ -1,10 +1,14 @@
-//! The operator's own checks: programs that follow the monitoring plugin interface.
+//! The operator's own checks: programs that follow the monitoring plugin interface, and heartbeats.
 
 mod config;
+mod heartbeat;
+mod outcome;
 mod plugin;
+mod schedule;
 mod sensor;
 
 pub use config::CheckConfig;
+pub use outcome::try_program;
 
 use super::{Info, Schedule, Source, Spec, Trial};
 use crate::config::{MAX_SOURCES, at_most};
@@ -25,8 +29,8 @@ impl Source for Definition {
     fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
         let checks = config.checks.clone();
         let settings = (!checks.is_empty()).then_some((checks, config.interval.0));
-        Spec::each(settings, |(checks, interval), _| async move {
-            Ok(sensor::Checks::new(&checks, interval))
+        Spec::each(settings, |(checks, interval), context| async move {
+            Ok(sensor::Checks::new(&checks, interval, context.monitoring))
         })
     }
 

@@ -6,7 +6,7 @@ use hale_host::text::excerpt;
 use hale_host::time::timestamp;
 use hale_host::{ReadError, Target};
 use hale_model::Timestamp;
-use hale_monitor::{Observation, Report, Source};
+use hale_monitor::{Monitor, Observation, Report, Source};
 use hale_services::health::configured::Check;
 use hale_services::health::{Attempt, Failure, FailureKind, Probe, is_unfit};
 use serde::Serialize;
@@ -187,7 +187,18 @@ pub(crate) fn ids(facts: &Facts) -> std::collections::BTreeSet<String> {
                 .id(),
         )
     }));
+
+    let sensors = facts
+        .resources
+        .monitoring
+        .read(facts.name(), Monitor::passed_sensors);
+    ids.extend(sensors.iter().map(|name| sensor_id(name)));
     ids
+}
+
+/// Returns the name under which a snapshot records that a check program or a heartbeat has passed.
+pub fn sensor_id(name: &str) -> String {
+    format!("check {name}")
 }
 
 /// Returns whether one of the target's checks is known not to work as configured. It sends nothing.

@@ -48,6 +48,20 @@ impl Monitor {
         self.changed_at
     }
 
+    /// Returns when it last got a new main process.
+    pub fn started_at(&self) -> Option<Timestamp> {
+        self.started_at
+    }
+
+    /// Returns the names of its check programs, heartbeats and database sensors that have passed.
+    pub fn passed_sensors(&self) -> Vec<String> {
+        let passed = self
+            .passes
+            .keys()
+            .filter(|(source, _)| *source == Source::Sensor);
+        passed.map(|(_, name)| name.clone()).collect()
+    }
+
     /// Returns what it has learned.
     pub fn memory(&self) -> Memory {
         Memory {

@@ -8,6 +8,7 @@ mod answer;
 mod names;
 mod ports;
 mod protocols;
+mod provoked;
 mod record;
 mod round;
 mod settings;
@@ -17,6 +18,8 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod visit;
+
+pub(crate) use provoked::PROBE_LAG;
 
 #[cfg(any(test, fuzzing))]
 pub(crate) use protocols::fuzz;
@@ -62,6 +65,7 @@ struct State {
     round_at: Option<Instant>,
     /// When a request was last sent or ended.
     sent_at: Option<Instant>,
+    provoked: provoked::Provoked,
     /// Whether its proxy's probe fails, so that its own are due.
     is_suspected: bool,
 }
@@ -183,6 +187,11 @@ impl Prober {
     /// Makes its probes due, because those of its proxy fail.
     pub(crate) fn suspect(&self) {
         self.with(|state| state.is_suspected = true);
+    }
+
+    /// Takes the wording of an error that the service has just logged. Returns whether a probe is its cause.
+    pub(crate) fn has_provoked(&self, wording: &str) -> bool {
+        self.with(|state| state.provoked.take(wording, Instant::now()))
     }
 
     /// Returns whether a probe may have written to the service's logs within a period.

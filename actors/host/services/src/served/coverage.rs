@@ -91,40 +91,45 @@ impl Watch {
         let name = self.name();
         let unread = self.unread_log();
 
+        let has_url = probes.iter().any(|probe| matches!(probe, Probe::Http(_)));
         let gap = match (has_request, has_log || is_proxied) {
-            (true, true) => None,
             _ if !others.is_empty() || self.queues.is_linked => None,
+            (true, _) if !has_url => Some((
+                "a wrong page with a good status",
+                format!("run `hale watch {name} --url URL --expect TEXT`"),
+            )),
+            (true, true) => None,
             // The gap is that log, and no setting closes it.
             (_, false) if unread.is_some() => None,
             (true, false) => Some((
                 "failures on other paths",
-                format!("`access_log = \"FILE\"` in `[services.{name}]`"),
+                format!("add `access_log = \"FILE\"` in `[services.{name}]`"),
             )),
             (false, true) => Some((
                 "errors while it has few clients",
-                format!("`health_url = \"URL\"` in `[services.{name}]`"),
+                format!("run `hale watch {name} --url URL`"),
             )),
-            (false, false) => {
-                let missed = if self.is_worker {
-                    "work that stalls or fails silently"
-                } else if !proven.is_empty() {
-                    "errors that only a client's work shows"
-                } else {
-                    "errors behind an open port"
-                };
-                Some((
-                    missed,
-                    format!(
-                        "`[[telemetry.checks]]` with `service = \"{name}\"` and a client's command as `argv`"
-                    ),
-                ))
-            }
+            (false, false) if self.is_worker => Some((
+                "work that stalls or fails silently",
+                format!(
+                    "run `hale watch {name} --every 5m --file FILE` with a file that its work changes"
+                ),
+            )),
+            (false, false) => Some((
+                match proven.is_empty() {
+                    true => "errors behind an open port",
+                    false => "errors that only a client's work shows",
+                },
+                format!(
+                    "run `hale watch {name} -- PROGRAM` with a command that does what a client does"
+                ),
+            )),
         };
 
         if seen.is_empty() {
             seen.push("only its log and processes".into());
         }
-        let gap = gap.map(|(missed, setting)| format!("would miss {missed}; add {setting}"));
+        let gap = gap.map(|(missed, remedy)| format!("would miss {missed}; {remedy}"));
         let blindness = blindness.map(|why| format!("cannot read closed connections: {why}"));
         let gaps = [unread, blindness, gap].into_iter().flatten().collect();
         Coverage { seen, gaps }

@@ -5,6 +5,7 @@ use super::logs;
 use super::queues::{Queues, RedisServer};
 use super::reader::{Rates, Reader};
 use super::sockets::{Held, Sockets};
+use crate::health::answers::PROBE_LAG;
 use crate::health::{Failure, FailureKind, Probe, configured};
 use crate::monitoring::{Monitoring, Service};
 use hale_host::manager::{self, Managed, Status};
@@ -20,8 +21,6 @@ const MAX_DESCRIPTORS: usize = 1024;
 /// A service is inspected less often the longer it has been as it is.
 const MIN_INSPECTION_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_INSPECTION_INTERVAL: Duration = Duration::from_secs(300);
-/// What a probe provokes may reach the logs and the closed connections this much later.
-const PROBE_LAG: Duration = Duration::from_secs(5);
 
 /// The observer of one service's clients.
 #[derive(Debug, Default)]

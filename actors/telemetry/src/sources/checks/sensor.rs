@@ -1,11 +1,17 @@
-//! Runs the configured monitoring plugins concurrently.
+//! Runs the check programs that are due, concurrently, and reads the heartbeats.
 
-use super::plugin::{self, State};
+use super::heartbeat::{Pulse, Times};
+use super::outcome::{self, Outcome};
+use super::plugin::State;
+use super::schedule::Schedule;
 use crate::config::CheckConfig;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, Sensor, attributed, event, program};
+use crate::sensors::{Found, Sensor, attributed, event};
+use hale_host::{Optional, ReadError, boot, path, reading, time};
+use hale_model::human::span;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, SourceStatus, Timestamp};
-use hale_monitor::{Observation, Source};
+use hale_monitor::{Failure, FailureKind, Monitor, Observation, Source};
+use hale_services::Monitoring;
 use std::any::Any;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -13,68 +19,83 @@ use tokio::task::JoinSet;
 /// Bounds for the interval of a check that has none configured.
 const MIN_DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
+/// The failures in a row after which a program counts. One may be due to a busy host.
+const FAILURE_THRESHOLD: u32 = 2;
 
 /// All checks of the host.
 #[derive(Debug)]
-pub(crate) struct Checks(Vec<Check>);
+pub(crate) struct Checks {
+    all: Vec<Check>,
+    monitoring: Monitoring,
+}
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Check {
     config: CheckConfig,
-    interval: Duration,
-    due: Instant,
     /// Fails while the check cannot run or its result is unknown.
     status: Status,
-    /// Whether the last run timed out.
-    was_late: bool,
+    /// Its confirmed failure or warning. An incident ends when its events stop, so every read repeats it.
+    failure: Option<Outcome>,
+    schedule: Schedule,
+    pulse: Pulse,
+    added_at: Timestamp,
 }
 
 impl Checks {
     /// Creates the sensor for the given collection interval.
-    pub(crate) fn new(configs: &[CheckConfig], interval: Duration) -> Self {
+    pub(crate) fn new(configs: &[CheckConfig], interval: Duration, monitoring: Monitoring) -> Self {
         let usual = interval.clamp(MIN_DEFAULT_INTERVAL, MAX_DEFAULT_INTERVAL);
         let check = |config: &CheckConfig| Check {
             config: config.clone(),
-            interval: config.interval.map_or(usual, |own| own.0),
-            due: Instant::now(),
             status: Status::new("checks", &config.name),
-            was_late: false,
+            failure: None,
+            schedule: Schedule::new(config.interval.map_or(usual, |own| own.0)),
+            pulse: Pulse::Unknown,
+            added_at: time::now(),
         };
-        Self(configs.iter().map(check).collect())
+        let all = configs.iter().map(check).collect();
+        Self { all, monitoring }
     }
 }
 
 #[async_trait::async_trait]
 impl Sensor for Checks {
     async fn read(&mut self, at: Timestamp) -> Found {
-        let mut running = JoinSet::new();
-        let now = Instant::now();
-        for (i, check) in self.0.iter_mut().enumerate() {
-            if now < check.due {
-                continue;
+        let (mut running, mut found) = (JoinSet::new(), Found::default());
+        for (i, check) in self.all.iter_mut().enumerate() {
+            let wanted_at = self
+                .monitoring
+                .recheck_wanted_at(check.config.service.as_ref());
+            if let Some(max_age) = check.config.max_age() {
+                check
+                    .read_heartbeat(at, max_age, &self.monitoring, &mut found)
+                    .await;
+            } else if check.schedule.is_due(at, wanted_at) {
+                let config = check.config.clone();
+                running.spawn(async move {
+                    let started_at = Instant::now();
+                    (i, outcome::run(&config).await, started_at.elapsed())
+                });
             }
-            // The margin keeps jitter from delaying the check by a whole cycle.
-            check.due = now + check.interval.mul_f64(0.9);
-            let (argv, timeout) = (check.config.argv.clone(), check.config.timeout.0);
-            running.spawn(async move {
-                let started_at = Instant::now();
-                (i, program::run(&argv, timeout).await, started_at.elapsed())
-            });
         }
-        let mut found = Found::default();
         while let Some(done) = running.join_next().await {
-            if let Ok((i, output, elapsed)) = done
-                && let Some(check) = self.0.get_mut(i)
+            if let Ok((i, outcome, elapsed)) = done
+                && let Some(check) = self.all.get_mut(i)
             {
-                check.report(at, output, elapsed, &mut found);
+                check.take_run(at, outcome, elapsed, &mut found);
             }
+        }
+
+        for check in &self.all {
+            check.report_failure(at, &mut found);
+            found.is_unconfirmed |= check.schedule.is_unconfirmed();
         }
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
-        let all = self.0.iter().map(|check| check.status.get());
+        let all = self.all.iter().map(|check| check.status.get());
         found
             .status
             .extend(all.filter(|status| !status.detail.is_empty()));
-        if found.status.len() < self.0.len() {
+        if found.status.len() < self.all.len() {
             found.status.push(SourceStatus::working("checks", ""));
         }
         found
@@ -85,109 +106,184 @@ impl Sensor for Checks {
         let Some(previous) = previous.downcast_ref::<Self>() else {
             return;
         };
-        for check in &mut self.0 {
-            if let Some(old) = previous.0.iter().find(|old| old.config == check.config) {
-                check.due = old.due;
-                check.status.clone_from(&old.status);
-                check.was_late = old.was_late;
+        for check in &mut self.all {
+            if let Some(old) = previous.all.iter().find(|old| old.config == check.config) {
+                let schedule = old.schedule.with_interval_of(&check.schedule);
+                *check = Check {
+                    schedule,
+                    ..old.clone()
+                };
             }
         }
     }
 }
 
 impl Check {
-    fn report(
+    fn take_run(
         &mut self,
         at: Timestamp,
-        output: Result<program::ProgramOutput, String>,
+        mut outcome: Outcome,
         elapsed: Duration,
         found: &mut Found,
     ) {
-        // One timeout may be due to a busy host. Repeated timeouts indicate a hang.
-        let is_late = output.is_err() && elapsed >= self.config.timeout.0;
-        let was_late = std::mem::replace(&mut self.was_late, is_late);
-        let (state, (cause, line), values) = match output {
-            Ok(output) => {
-                let (line, values, dropped) = plugin::parse(&output.text);
-                found.drops.add("check_values", dropped as u64);
-                let error_line = plugin::error_line(&output.text).filter(|_| output.is_silent);
-                let line = error_line.map_or(line, str::to_owned);
-                let state = State::of(output.exit, &output.text, output.is_silent);
-                // A script usually prints what failed, and its commands print the cause.
-                let line = match output.last_error.as_str() {
-                    "" if line.is_empty() => describe_exit(&self.config.argv, output.exit),
-                    "" => ("output", line),
-                    why if line.contains(why) => ("output", line),
-                    why => ("output", format!("{line} ({why})")),
-                };
-                (state, line, values)
-            }
-            Err(why) if is_late && was_late => (State::Critical, ("timeout", why), vec![]),
-            Err(why) => (State::Unknown, ("silent", why), vec![]),
-        };
-        let name = self.config.name.as_str();
-        // Measure from the start, as cycles do. Otherwise a run of 100 ms would miss the next cycle.
-        let soon = (elapsed * 4).max(MIN_DEFAULT_INTERVAL).min(self.interval);
-        let soon = soon.mul_f64(0.9).saturating_sub(elapsed);
-        let series = |metric: &str| SeriesKey::new(metric).with("check", name);
-        let of = |sample: Sample| attributed(sample, self.config.service.as_ref());
-        let elapsed = Sample::gauge(series("check.seconds"), elapsed.as_secs_f64());
-        found.samples.push(of(elapsed.harm(Harm::High)));
+        let elapsed = Sample::gauge(self.series("check.seconds"), elapsed.as_secs_f64());
+        self.push(elapsed.harm(Harm::High), found);
+        let (values, dropped) = std::mem::take(&mut outcome.values);
+        found.drops.add("check_values", dropped as u64);
         for v in values {
             let sample = Sample {
                 kind: v.kind,
                 bounds: v.bounds,
-                ..Sample::gauge(series("check.value").with("label", v.label), v.value)
+                ..Sample::gauge(self.series("check.value").with("label", v.label), v.value)
             };
-            found.samples.push(of(sample.harm(v.harm)));
+            self.push(sample.harm(v.harm), found);
         }
-        // Repeat a failing check soon to detect recovery, but less often if it is expensive.
-        if matches!(state, State::Warning | State::Critical) {
-            self.due = Instant::now() + soon;
-        }
-        self.observe(state, found);
-        let (number, level) = match state {
-            State::Ok => (0.0, None),
-            State::Warning => (1.0, Some(Level::Warning)),
-            State::Critical => (2.0, Some(Level::Critical)),
-            State::Unknown => {
-                return self
-                    .status
-                    .set(Some(format!("its result is unknown: {line}")));
+
+        let has_failed = matches!(outcome.state, State::Warning | State::Critical);
+        self.schedule.record(at, has_failed);
+        let source = match outcome.state {
+            State::Warning => Source::Warning,
+            _ => Source::Sensor,
+        };
+        self.take(source, Some(outcome), found);
+    }
+
+    async fn read_heartbeat(
+        &mut self,
+        now: Timestamp,
+        max_age: Duration,
+        monitoring: &Monitoring,
+        found: &mut Found,
+    ) {
+        let beat_at = match self.latest_beat(monitoring).await {
+            Ok(beat_at) => beat_at,
+            Err(why) => {
+                let outcome = Outcome::new(State::Unknown, "silent", why.to_string());
+                return self.take(Source::Sensor, Some(outcome), found);
             }
         };
-        self.status.set(None);
-        let state = Sample::gauge(series("check.state"), number).up_to(2.0);
-        found.samples.push(of(state.harm(Harm::High)));
-        if let Some(level) = level {
-            found.events.push(self.event(at, level, cause, &line));
+        let service = self.config.service.as_ref();
+        let times = Times {
+            now,
+            beat_at,
+            expected_from: beat_at.map_or(self.added_at, |_| now.minus(boot::age())),
+            started_at: service
+                .and_then(|name| monitoring.read(name.as_str(), Monitor::started_at)),
+        };
+        self.pulse = self.pulse.next(max_age, times);
+
+        // The text stays the same while it is late, so that it is one symptom.
+        let every = span(self.config.every.map_or(max_age, |own| own.0));
+        let last = beat_at.map_or("none has come yet".into(), |at| {
+            format!("the last was at {}", hale_model::human::utc(at))
+        });
+        let kind = match &self.config.file {
+            Some(file) => format!("a change of {}", file.display()),
+            None => "a ping".into(),
+        };
+        let late = Outcome::new(
+            State::Critical,
+            "silent",
+            format!("{kind} is due every {every}, and {last}"),
+        );
+        match self.pulse {
+            Pulse::Regular => self.take(
+                Source::Sensor,
+                Some(Outcome::new(State::Ok, "", String::new())),
+                found,
+            ),
+            Pulse::Unknown => self.take(Source::Sensor, None, found),
+            Pulse::Late(_) => self.take(Source::Sensor, Some(late), found),
+            Pulse::Awaited(_) => self.take(Source::Awaited, Some(late), found),
         }
     }
 
-    fn observe(&self, state: State, found: &mut Found) {
-        let (Some(service), name) = (&self.config.service, &self.config.name) else {
-            return;
+    async fn latest_beat(&self, monitoring: &Monitoring) -> Result<Option<Timestamp>, ReadError> {
+        let file = self.config.file.clone();
+        let Some(file) = file.or_else(|| monitoring.pings.file(&self.config.name)) else {
+            return Ok(None);
         };
-        let why = Some(format!("its check {name} fails"));
-        match state {
-            State::Ok => found.observe(service, Source::Sensor, name, None),
-            State::Warning => found.observe(service, Source::Warning, name, why),
-            State::Critical => found.observe(service, Source::Sensor, name, why),
-            // One timeout does not end a failure.
-            State::Unknown if self.was_late => {}
-            State::Unknown => {
-                let unknown = Observation::unknown(Source::Sensor, name);
-                found.observations.push((service.clone(), unknown));
-            }
+        let read = move || {
+            let changed_at = path::metadata(&file).and_then(|own| own.modified());
+            changed_at
+                .map(time::timestamp)
+                .map_err(|error| ReadError::io(file.display(), &error))
+        };
+        reading::scan("the heartbeat's file", read).await.optional()
+    }
+
+    /// Takes a result, or the lack of one, and passes it to the service's monitor.
+    fn take(&mut self, source: Source, outcome: Option<Outcome>, found: &mut Found) {
+        let (name, state) = (
+            &self.config.name,
+            outcome.as_ref().map_or(State::Unknown, |own| own.state),
+        );
+        let why = match source {
+            Source::Awaited => format!("its heartbeat {name} has not come since its start"),
+            _ => format!("its check {name} fails"),
+        };
+        let observation = match state {
+            State::Unknown => Observation::unknown(source, name),
+            State::Ok => Observation::new(source, name, None),
+            State::Warning | State::Critical => Observation {
+                threshold: self.config.every.is_none().then_some(FAILURE_THRESHOLD),
+                ..Observation::new(source, name, Some(Failure::new(FailureKind::Other, why)))
+            },
+        };
+        found.observations.extend(
+            self.config
+                .service
+                .clone()
+                .map(|service| (service, observation)),
+        );
+
+        let unknown = outcome.as_ref().filter(|_| state == State::Unknown);
+        self.status
+            .set(unknown.map(|own| format!("its result is unknown: {}", own.line)));
+        let has_failed = matches!(state, State::Warning | State::Critical);
+        let counts = self.config.every.is_some() || self.schedule.counts();
+        self.failure = outcome.filter(|_| has_failed && counts);
+        if state == State::Ok {
+            self.push_state(0.0, found);
         }
     }
 
-    fn event(&self, at: Timestamp, level: Level, cause: &str, line: &str) -> Event {
+    fn report_failure(&self, at: Timestamp, found: &mut Found) {
+        if let Some(failure) = &self.failure {
+            self.push_state(
+                if failure.state == State::Warning {
+                    1.0
+                } else {
+                    2.0
+                },
+                found,
+            );
+            found.events.push(self.event(at, failure));
+        }
+    }
+
+    fn series(&self, metric: &str) -> SeriesKey {
+        SeriesKey::new(metric).with("check", self.config.name.as_str())
+    }
+
+    fn push(&self, sample: Sample, found: &mut Found) {
+        found
+            .samples
+            .push(attributed(sample, self.config.service.as_ref()));
+    }
+
+    fn push_state(&self, number: f64, found: &mut Found) {
+        let state = Sample::gauge(self.series("check.state"), number).up_to(2.0);
+        self.push(state.harm(Harm::High), found);
+    }
+
+    fn event(&self, at: Timestamp, failure: &Outcome) -> Event {
         let (name, service) = (self.config.name.as_str(), self.config.service.as_ref());
+        let (cause, line) = (failure.cause, failure.line.as_str());
         let message = format!("check {name} fails: {line}");
-        let state = match level {
-            Level::Warning => "warning",
-            _ => "critical",
+        let (level, state) = match failure.state {
+            State::Warning => (Level::Warning, "warning"),
+            _ => (Level::Critical, "critical"),
         };
         event(at, EventKind::CheckFailed, service, level, &message, name)
             .with("check", name)
@@ -197,47 +293,71 @@ impl Check {
     }
 }
 
-/// Returns the cause and the text for the exit code of a silent program, such as `curl --silent`.
-fn describe_exit(argv: &[String], exit: Option<i32>) -> (&'static str, String) {
-    let runs = |program: &str| {
-        argv.iter()
-            .any(|word| word.rsplit('/').next() == Some(program))
-    };
-    let (cause, why) = match exit {
-        Some(124) if runs("timeout") => ("timeout", "timed out"),
-        // curl(1)
-        Some(code) if runs("curl") => match code {
-            6 => ("unresolved", "could not resolve host"),
-            7 => ("refused", "connection refused"),
-            22 => ("http_error", "it answers with an error"),
-            28 => ("timeout", "no answer, timed out"),
-            35 | 60 => ("tls", "TLS handshake failed"),
-            52 | 56 => ("closed", "connection closed without an answer"),
-            _ => ("silent", ""),
-        },
-        _ => ("silent", ""),
-    };
-    let text = match (why, exit) {
-        ("", None | Some(0)) => "it says nothing".to_owned(),
-        ("", Some(code)) => format!("it says nothing and ends with {code}"),
-        (why, _) => why.to_owned(),
-    };
-    (cause, text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::{Value, json};
+
+    fn checks(configs: Value) -> Checks {
+        let configs: Vec<CheckConfig> = serde_json::from_value(configs).unwrap();
+        Checks::new(&configs, Duration::from_secs(1), Monitoring::default())
+    }
+
+    async fn read_at(checks: &mut Checks, second: u64) -> Found {
+        checks
+            .read(Timestamp::default().plus(Duration::from_secs(second)))
+            .await
+    }
+
+    #[tokio::test]
+    async fn a_failure_has_events_from_its_confirmation_and_between_its_runs() {
+        let mut checks = checks(json!([{"name": "login", "argv": ["false"], "interval": "1h"}]));
+        let first = read_at(&mut checks, 0).await;
+        assert!(first.events.is_empty() && first.is_unconfirmed);
+
+        let has_run = |found: &Found| {
+            found
+                .samples
+                .iter()
+                .any(|s| s.series.metric == "check.seconds")
+        };
+        let (second, third) = (
+            read_at(&mut checks, 1).await,
+            read_at(&mut checks, 60).await,
+        );
+        assert_eq!((second.events.len(), has_run(&second)), (1, true));
+        assert_eq!((third.events.len(), has_run(&third)), (1, false));
+    }
+
+    #[tokio::test]
+    async fn a_heartbeat_follows_the_age_of_its_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut checks =
+            checks(json!([{"name": "export", "every": "1s", "grace": "0s", "file": file.path()}]));
+        let changed_at = time::timestamp(file.as_file().metadata().unwrap().modified().unwrap());
+        assert_eq!(checks.read(changed_at).await.events, []);
+
+        let events = checks
+            .read(changed_at.plus(Duration::from_secs(60)))
+            .await
+            .events;
+        assert!(
+            events[0]
+                .message
+                .contains("is due every 1 s, and the last was at"),
+            "{events:?}"
+        );
+    }
 
     #[tokio::test]
     async fn only_a_programs_own_text_is_its_output() {
-        let configs = serde_json::json!([
+        let configs = json!([
             { "name": "orders", "argv": ["sh", "-c", "echo 'CRITICAL: 1200 orders are waiting'; exit 2"] },
             { "name": "orders", "argv": ["sh", "-c", "exit 2"] },
         ]);
-        let configs: Vec<CheckConfig> = serde_json::from_value(configs).unwrap();
-        let mut checks = Checks::new(&configs, Duration::from_secs(1));
-        let mut events = checks.read(Timestamp::default()).await.events;
+        let mut checks = checks(configs);
+        read_at(&mut checks, 0).await;
+        let mut events = read_at(&mut checks, 1).await.events;
         events.sort_by(|a, b| a.message.cmp(&b.message));
         let expected = [
             ("output", "CRITICAL: 1200 orders are waiting"),
@@ -254,12 +374,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_check_without_a_result_stays_a_failing_source_between_its_runs() {
-        let configs = serde_json::json!([
+        let configs = json!([
             { "name": "missing", "argv": ["/no/such/plugin"], "interval": "1h" },
             { "name": "unknown", "argv": ["sh", "-c", "echo UNKNOWN: no socket; exit 3"], "interval": "1h" },
         ]);
-        let configs: Vec<CheckConfig> = serde_json::from_value(configs).unwrap();
-        let mut checks = Checks::new(&configs, Duration::from_secs(1));
+        let mut checks = checks(configs);
         for _ in 0..2 {
             let found = checks.read(Timestamp::default()).await;
             let failing = |name, why| {
@@ -272,26 +391,5 @@ mod tests {
             );
             assert_eq!((found.events.len(), found.drops.total()), (0, 0));
         }
-    }
-
-    #[test]
-    fn the_exit_code_explains_a_failure_without_output() {
-        let output = |argv: &[&str], exit| {
-            let argv: Vec<String> = argv.iter().map(|word| (*word).to_owned()).collect();
-            describe_exit(&argv, exit).1
-        };
-        assert_eq!(
-            output(&["/usr/bin/curl", "-sf", "x"], Some(7)),
-            "connection refused"
-        );
-        assert_eq!(
-            output(&["timeout", "2", "shop-check"], Some(124)),
-            "timed out"
-        );
-        assert_eq!(
-            output(&["shop-check"], Some(7)),
-            "it says nothing and ends with 7"
-        );
-        assert_eq!(output(&["shop-check"], None), "it says nothing");
     }
 }

@@ -202,7 +202,13 @@ impl Visit {
 
         let is_in_fault = self.prober.feed.report().fault().is_some();
         let now = Instant::now();
-        self.prober.with(|state| state.sent_at = Some(now));
+        let is_first = self.record(|record| record.asked_at.is_none());
+        self.prober.with(|state| {
+            state.sent_at = Some(now);
+            if is_refused {
+                state.provoked.note_refusal(now, is_first && !is_in_fault);
+            }
+        });
         self.record(|record| {
             (record.asked_at, record.is_stale) = (Some(now), false);
             match judged {
