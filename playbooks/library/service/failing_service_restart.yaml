@@ -20,7 +20,10 @@ diagnose:
   - { use: stack_may_be_restarted, measures: true, recheck: true }
   - name: error_is_its_own
     type: condition
-    condition: "!facts.service.is_proxy || !facts.?health.?status.hasValue()"
+    condition: >-
+      !facts.service.is_proxy || !facts.?health.?status.hasValue() &&
+      (facts.?stack.?fails_all_clients.orValue(false) && facts.?health.?failure.orValue('') != 'wrong_body' ||
+      facts.?stack.?needs.orValue([]) == [])
     timeout: 7s
     reason: It only passes on the errors of another server.
 

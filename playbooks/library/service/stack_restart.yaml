@@ -22,7 +22,9 @@ diagnose:
   - name: own_restart_is_no_use
     type: condition
     condition: >-
-      facts.service.is_proxy ? facts.?health.?status.orValue(0) in [502, 504] :
+      facts.service.is_proxy ? facts.?health.?status.orValue(0) in [502, 504] ||
+      facts.?health.?failure.orValue('') == 'wrong_body' ||
+      incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical']) :
       'restart' in incident.?failed_tags.orValue([])
     reason: A restart of the service alone comes first, and a proxy may send any other status by a rule.
   - name: fault_may_lie_below

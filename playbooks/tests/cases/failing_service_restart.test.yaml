@@ -33,3 +33,10 @@ cases:
   - name: keeps a proxy that passes on errors
     facts: { service: { is_proxy: true } }
     expect: { outcome: declines, because: error_is_its_own }
+
+  - name: keeps a proxy whose page is wrong, if something is behind it
+    facts:
+      service: { is_proxy: true }
+      health: { check: http, status: null, failure: wrong_body }
+      stack: { needs: [prices] }
+    expect: { outcome: declines, because: error_is_its_own }

@@ -21,3 +21,7 @@ cases:
   - name: leaves a proxy's own error page alone
     facts: { health: { status: 500 } }
     expect: { outcome: declines, because: own_restart_is_no_use }
+
+  - name: restarts what is behind a proxy whose page is wrong
+    facts: { health: { check: http, status: null, failure: wrong_body }, stack: { fails_all_clients: false } }
+    expect: { outcome: runs, steps: [restart] }

@@ -7,7 +7,7 @@ use hale_host::{ReadError, boot, time};
 use hale_model::ServiceName;
 use hale_model::change::{Part, State};
 use hale_model::products::roles;
-use hale_monitor::Source;
+use hale_monitor::{Finding, Source};
 use hale_services::health::FailureKind;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,6 +72,11 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
         ..Stack::default()
     };
 
+    let upstream = facts.target().text("upstream_unit");
+    let is_teams =
+        |one: &Finding| one.is_confirmed && matches!(one.source, Source::Url | Source::Sensor);
+    let fails_teams_check = report(&own).findings.iter().any(is_teams);
+
     // What a working service needs is in use, and so is everything below it.
     let mut in_use = BTreeSet::new();
     for name in graph
@@ -103,7 +108,12 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
                 .age
                 .is_some_and(|age| age < lasted.unwrap_or_default() + DETECTION_DELAY);
 
-        let serves = report(name).served_percent > Some(0);
+        // The team's check of a proxy knows better than the statuses that its only upstream logs.
+        let is_upstream = other
+            .target()
+            .text("unit")
+            .is_some_and(|unit| Some(unit) == upstream);
+        let serves = report(name).served_percent > Some(0) && !(is_upstream && fails_teams_check);
         let is_free = !serves && !in_use.contains(name) && !roles::is_system_unit(name.as_str());
         if is_free && Box::pin(loses_nothing(&other)).await? {
             stack.restartable.push(name.to_string());
