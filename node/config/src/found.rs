@@ -72,7 +72,13 @@ impl Config {
                     own.entry(key).or_insert(value);
                 }
             }
+            let known = self.telemetry.health.len();
             add_sensors(&mut self.telemetry, found.telemetry);
+
+            // Discovery finds a URL only in a label, which the team has written too.
+            if let Some(written) = &mut self.written {
+                written.add_urls(&self.telemetry.health[known..]);
+            }
         }
 
         // The host name is already resolved.

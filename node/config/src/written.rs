@@ -3,6 +3,7 @@
 use super::Config;
 use super::discovery::{port, text};
 use hale_model::ServiceName;
+use hale_telemetry::config::HealthConfig;
 use hale_telemetry::discovery::monitored;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,13 +43,18 @@ impl Written {
             }
         }
 
-        for (at, check) in telemetry.health.iter().enumerate() {
-            if let (Some(_), Ok(probe)) = (&check.http, check.probe(at)) {
-                let names = written.urls.entry(check.service.clone()).or_default();
+        written.add_urls(&telemetry.health);
+        written
+    }
+
+    /// Notes the URL checks among these.
+    pub(super) fn add_urls(&mut self, checks: &[HealthConfig]) {
+        for check in checks.iter().filter(|check| check.http.is_some()) {
+            if let Ok(probe) = check.probe(0) {
+                let names = self.urls.entry(check.service.clone()).or_default();
                 names.push(check.label(&probe));
             }
         }
-        written
     }
 }
 
@@ -62,6 +68,17 @@ impl Config {
         gone.filter(|service| self.retired.contains(service.as_str()) || was_written(*service))
             .cloned()
             .collect()
+    }
+
+    /// Returns the names of all checks that the team has written for a service.
+    pub fn checks_of(&self, service: &ServiceName) -> Vec<String> {
+        let others = self.telemetry.checks.iter();
+        let others = others.filter(|check| check.service.as_ref() == Some(service));
+        let names = self
+            .url_checks(service)
+            .iter()
+            .chain(others.map(|check| &check.name));
+        names.cloned().collect()
     }
 
     /// Returns the names of the URL checks that the team has written for a service.

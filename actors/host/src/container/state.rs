@@ -125,6 +125,9 @@ pub struct Container {
     /// The value of its label `hale.restart`.
     #[serde(skip)]
     pub restart_label: Option<String>,
+    /// The values of its labels `hale.watch.url` and `hale.watch.expect`.
+    #[serde(skip)]
+    pub watch_labels: [Option<String>; 2],
     /// Its full ID.
     #[serde(skip)]
     pub id: String,
@@ -241,6 +244,8 @@ impl Container {
             is_job: is_one_off || inspected["HostConfig"]["AutoRemove"] == true,
             owner: owner(inspected),
             restart_label: text(&config["Labels"]["hale.restart"]).map(excerpt),
+            watch_labels: ["hale.watch.url", "hale.watch.expect"]
+                .map(|name| text(&config["Labels"][name]).map(str::to_owned)),
             json_log: log_path.map(PathBuf::from),
             ports: bindings(inspected).map(|own| own.host.port()).collect(),
             published: bindings(inspected)

@@ -1,5 +1,9 @@
 //! Finds the containers that are servers and that nothing but their engine manages.
 
+mod labels;
+
+pub use labels::LabeledCheck;
+
 use hale_host::container::{self, Container, Engine, Reference, Role, State};
 use hale_host::{Optional, ReadError, proc};
 use hale_model::Timestamp;
@@ -35,6 +39,8 @@ pub struct Known {
     pub ports: BTreeSet<u16>,
     /// The pattern of its log file.
     pub log: Option<String>,
+    /// The check that its labels describe.
+    pub check: Option<LabeledCheck>,
     /// Whether it was never seen to serve, so that it may be a job.
     pub may_exit: bool,
     /// Since when it is down.
@@ -53,6 +59,7 @@ impl Known {
             engine: container.engine,
             ports: container.ports.clone(),
             log: directory.map(|directory| format!("{}/*-json.log", directory.display())),
+            check: LabeledCheck::of(container).and_then(Result::ok),
             may_exit: !container.is_server,
             missing_since: None,
         }
@@ -67,7 +74,10 @@ impl Known {
         }
         let mut sections = json!({ "services": { service: settings } });
         if let Some(path) = &self.log {
-            sections["telemetry"] = json!({ "logs": [{ "path": path, "service": service }] });
+            sections["telemetry"]["logs"] = json!([{ "path": path, "service": service }]);
+        }
+        if let Some(check) = &self.check {
+            sections["telemetry"]["health"] = json!([check.section(service)]);
         }
         sections
     }
@@ -248,6 +258,9 @@ fn update(
     let mut notes = vec![];
     for container in running.iter().filter(|c| !c.is_job) {
         let name = &container.name;
+        if let Some(Err(why)) = LabeledCheck::of(container) {
+            notes.push(format!("ignored the label hale.watch.url of {name}: {why}"));
+        }
         if known.iter().any(|known| known.is(container)) {
             continue;
         } else if let Some(owner) = &container.owner {
