@@ -6,3 +6,4 @@ mod docs;
 mod doctor;
 mod proxies;
 mod reload;
+mod watch;

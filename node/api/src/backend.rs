@@ -95,6 +95,12 @@ pub trait HostBackend {
         service: Option<ServiceName>,
     ) -> Reply<crate::ServiceList>;
 
+    /// Returns whether a token is that of one of this node's heartbeats.
+    fn is_heartbeat_token(&self, name: &str, token: &str) -> bool;
+
+    /// Records a beat of one of this node's heartbeats.
+    async fn ping(&self, name: String) -> Reply<crate::Ping>;
+
     /// Looks for the risks in the caller's scope.
     async fn risks(
         &self,

@@ -120,6 +120,11 @@ async fn admit(
         (Access::Login, _) => api.door.check_attempts(peer).map(|()| None)?,
         (Access::Token, Some(forwarded)) => Some(forwarded),
         (Access::Token, None) if peer.is_none() && is_read => None,
+        (Access::Token, None)
+            if has_heartbeats_token(route, api, path.as_ref().ok(), request.headers()) =>
+        {
+            None
+        }
         (Access::Token, None) => {
             let headers = request.headers().clone();
             Some(api.door.authenticate(&*api.backend, &headers, peer).await?)
@@ -149,6 +154,22 @@ async fn admit(
         _ => {}
     }
     Err(problem)
+}
+
+/// Returns whether a request is a ping with the token of that very heartbeat, which opens nothing else.
+fn has_heartbeats_token(
+    route: &Route,
+    api: &Api,
+    path: Option<&RawPathParams>,
+    headers: &HeaderMap,
+) -> bool {
+    let name = path
+        .filter(|_| route.name == "ping")
+        .and_then(|path| path.iter().next());
+    name.is_some_and(|(_, name)| {
+        let token = api.door.bearer(headers);
+        token.is_ok_and(|token| api.backend.is_heartbeat_token(name, token))
+    })
 }
 
 fn request_line(request: &Request) -> String {

@@ -69,7 +69,7 @@ pub use response::{
     RiskList, ServiceCoverage, ServiceGroup, ServiceInstance, ServiceList, ServiceLog,
     ServiceLogLine, ServiceVerdict, SnapshotView, UnattendedUse, Unexamined,
 };
-pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
+pub use response::{ClusterSummary, ConfigStatus, Incidents, Ping, RecordedDetails, UnhealthyHost};
 pub use response::{Dropped, Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};
 pub use response::{PlaybookVersions, Progress, Published, PublishedStatus, RequirementView};
 pub use server::{ApiConfig, Server, ServerError, bind};

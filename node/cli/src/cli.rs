@@ -36,6 +36,7 @@ mod note;
 mod notify;
 mod out;
 mod period;
+mod ping;
 mod plan;
 mod playbook;
 mod policy;
@@ -53,6 +54,7 @@ mod token;
 mod ui;
 mod user;
 mod voters;
+mod watch;
 mod why;
 mod why_not;
 
@@ -100,6 +102,8 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Changes(args) => changes::run(args, &client()?, out).await,
         ClientCommand::Map(args) => map::run(args, &client()?, out).await,
         ClientCommand::Services(args) => services::run(args, &client()?, out).await,
+        ClientCommand::Watch(args) => Box::pin(watch::run(*args, globals, out)).await,
+        ClientCommand::Ping(args) => ping::run(args, &client()?, out).await,
         ClientCommand::Risks(args) => risks::run(args, &client()?, out).await,
         ClientCommand::Facts(args) => facts::run(args, &client()?, out).await,
         ClientCommand::Approve(args) => approvals::approve(args, &client()?, out).await,

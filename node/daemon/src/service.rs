@@ -18,6 +18,7 @@ mod fleet;
 mod fleet_cache;
 mod forward;
 mod freeze;
+mod heartbeats;
 mod hosts;
 mod identities;
 mod incidents;

@@ -13,6 +13,7 @@ use hale_model::{IncidentId, ServiceName, SymptomKind, redact};
 use hale_monitor::Report;
 use hale_services::Coverage;
 use hale_support::now;
+use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -36,6 +37,13 @@ impl Services {
             names.iter().map(|name| context.last_seen(name)).collect()
         };
         self.0.upgrade().map(list).unwrap_or_default()
+    }
+
+    /// Records a beat of a heartbeat. This blocks.
+    pub fn record_ping(&self, name: &str) -> io::Result<()> {
+        let context = self.0.upgrade();
+        let context = context.ok_or_else(|| io::Error::other("the node is stopping"))?;
+        context.known_good.monitoring.pings.record(name)
     }
 
     /// Examines one of them now. Returns `None` if this host does not watch it.
@@ -88,6 +96,7 @@ impl Context {
             verdict,
             reason,
             incident,
+            checks: self.deps.config.current().checks_of(service),
             coverage: None,
         }
     }

@@ -188,9 +188,9 @@ impl DataDir {
         }
     }
 
-    /// Writes the API's address and token for the CLI.
+    /// Writes the API's address and token, and this process's ID, for the CLI.
     pub fn write_api_file(&self, addr: SocketAddr, token: &str) -> Result<(), DataDirError> {
-        let contents = serde_json::json!({"addr": addr, "token": token});
+        let contents = serde_json::json!({"addr": addr, "token": token, "pid": std::process::id()});
         write_private(&self.join("api.json"), contents.to_string().as_bytes())
     }
 

@@ -32,8 +32,30 @@ pub struct ServiceInstance {
     pub reason: String,
     /// The incident about its failure.
     pub incident: Option<IncidentId>,
+    /// The names of the URLs, programs and heartbeats with which the team checks it on this host.
+    #[serde(default)]
+    pub checks: Vec<String>,
     /// What Hale sees and would do. Null unless the request names the service.
     pub coverage: Option<ServiceCoverage>,
+}
+
+impl ServiceInstance {
+    /// The reason for the verdict on the services of a host that gives no answer.
+    pub const SILENT_HOST: &str = "its host does not respond";
+
+    /// Returns whether it fails, or its host may be dead.
+    pub fn is_down(&self) -> bool {
+        self.verdict == ServiceVerdict::Fails || self.reason == Self::SILENT_HOST
+    }
+}
+
+/// A beat of a heartbeat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Ping {
+    /// The heartbeat.
+    pub name: String,
+    /// When the node received it.
+    pub at: hale_model::Timestamp,
 }
 
 /// Whether a service works. The variants are ordered by urgency.

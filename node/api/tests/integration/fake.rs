@@ -180,6 +180,15 @@ impl HostBackend for Fake {
         Ok(Default::default())
     }
 
+    fn is_heartbeat_token(&self, _: &str, _: &str) -> bool {
+        false
+    }
+
+    async fn ping(&self, name: String) -> Reply<hale_api::Ping> {
+        let at = Default::default();
+        Ok(hale_api::Ping { name, at })
+    }
+
     async fn risks(
         &self,
         _: Option<HostName>,

@@ -30,6 +30,7 @@ Getting started:
   hale join                 add this host to a cluster
   hale status               show the node's status
   hale services             list the services, and whether they work
+  hale watch NAME --url URL tell Hale what it means that a service works
   hale ui                   print a login link for the web console
   hale changes              list what changed on the services
   hale why INCIDENT         explain what Hale did about an incident
@@ -155,6 +156,10 @@ pub(crate) enum ClientCommand {
     Mcp(super::mcp::McpArgs),
     /// List the services, or show what Hale sees of one and would do for it
     Services(super::services::ServicesArgs),
+    /// Give a service a check, or list the checks of this host
+    Watch(Box<super::watch::WatchArgs>),
+    /// Tell a heartbeat that its work is done
+    Ping(super::ping::PingArgs),
     /// List incidents, or show one with its evidence
     Incidents(incidents::IncidentsArgs),
     /// Explain an incident or an alert: its cause, what Hale did, and its timeline

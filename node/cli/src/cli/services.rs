@@ -5,7 +5,10 @@ use super::error::CliError;
 use super::out::{Out, Style, Table, ago, many, plain};
 use super::{Client, Exit, ok_unless};
 use clap::Args;
-use hale_api::{Handling, Incidents, PlannedRemedy, ServiceGroup, ServiceList, ServiceVerdict};
+use hale_api::{
+    Handling, Incidents, PlannedRemedy, ServiceCoverage, ServiceGroup, ServiceInstance,
+    ServiceList, ServiceVerdict,
+};
 use hale_model::{HostName, OutcomeStatus, ServiceName};
 use hale_support::text::clean;
 
@@ -22,7 +25,7 @@ Examples:
 The list shows what the sensors last saw. With a name, each host also examines that service, and
 --verbose adds your own playbooks and those for its product.
 
-Exits with 1 if a service is failing.")]
+Exits with 1 if a service is failing, or its host does not respond.")]
 pub(crate) struct ServicesArgs {
     /// Show this service in detail
     service: Option<ServiceName>,
@@ -35,11 +38,7 @@ pub(super) async fn run(args: ServicesArgs, client: &Client, out: &Out) -> Exit 
     let path = ServiceList::path(args.host.as_ref(), args.service.as_ref());
     let list: ServiceList = client.get(&path).await?;
     out.value(&list)?;
-    let exit = ok_unless(
-        list.services
-            .iter()
-            .any(|one| one.verdict == ServiceVerdict::Fails),
-    );
+    let exit = ok_unless(list.services.iter().any(ServiceInstance::is_down));
     if out.json {
         return Ok(exit);
     }
@@ -61,6 +60,7 @@ pub(super) async fn run(args: ServicesArgs, client: &Client, out: &Out) -> Exit 
     if args.service.is_none() && !list.services.is_empty() {
         out.line("")?;
         out.hint("`hale services NAME` shows what Hale sees of a service, and what it would do")?;
+        out.hint("`hale watch` gives a service a check")?;
     }
     Ok(exit)
 }
@@ -75,7 +75,8 @@ fn style(verdict: ServiceVerdict) -> Style {
 }
 
 fn print_list(list: &ServiceList, out: &Out) -> Result<(), CliError> {
-    let mut table = Table::new(["SERVICE", "VERDICT", "ON", "EVIDENCE"]).with_flexible_end();
+    let mut table =
+        Table::new(["SERVICE", "VERDICT", "ON", "CHECK", "EVIDENCE"]).with_flexible_end();
     for group in list.by_service() {
         let (worst, total) = (group.worst, group.total);
         let hosts = match group.hosts[..] {
@@ -88,10 +89,26 @@ fn print_list(list: &ServiceList, out: &Out) -> Result<(), CliError> {
             plain(&worst.service),
             verdict,
             plain(hosts),
+            checked(list, &worst.service),
             plain(clean(&worst.reason)),
         ]);
     }
     table.print(out)
+}
+
+/// Says whether the team checks a service. A host that gives no verdict does not say that either.
+fn checked(list: &ServiceList, service: &ServiceName) -> (String, Style) {
+    let known = list.services.iter().filter(|one| {
+        one.service == *service
+            && (one.verdict != ServiceVerdict::Unknown || !one.checks.is_empty())
+    });
+    let (with, without): (Vec<_>, Vec<_>) = known.partition(|one| !one.checks.is_empty());
+    match (with.len(), without.len()) {
+        (0, 0) => plain("-"),
+        (0, _) => ("no".into(), Style::Dim),
+        (_, 0) => plain("yes"),
+        (some, others) => (format!("on {some} of {}", some + others), Style::Warn),
+    }
 }
 
 fn print_detail(group: &ServiceGroup<'_>, out: &Out) -> Result<(), CliError> {
@@ -117,22 +134,28 @@ fn print_detail(group: &ServiceGroup<'_>, out: &Out) -> Result<(), CliError> {
         for gap in &coverage.blind_spots {
             out.fact("blind spot", &clean(gap))?;
         }
-        if let Some(consent) = &coverage.consent {
-            out.fact("consent", &clean(&consent.to_string()))?;
-        }
-
-        let further = &coverage.further_remedies;
-        let shown = coverage
-            .remedies
-            .iter()
-            .chain(further.iter().filter(|_| out.verbose));
-        print_remedies(shown.collect(), out)?;
-        if !out.verbose && !further.is_empty() {
-            let count = many(further.len() as u64, "more playbook", "more playbooks");
-            out.line(format!("\n--verbose lists {count} for this service."))?;
-        }
+        print_plan(coverage, out)?;
     }
     out.line("")
+}
+
+/// Prints the consent for a service, and what Hale would do for it.
+pub(super) fn print_plan(coverage: &ServiceCoverage, out: &Out) -> Result<(), CliError> {
+    if let Some(consent) = &coverage.consent {
+        out.fact("consent", &clean(&consent.to_string()))?;
+    }
+
+    let further = &coverage.further_remedies;
+    let shown = coverage
+        .remedies
+        .iter()
+        .chain(further.iter().filter(|_| out.verbose));
+    print_remedies(shown.collect(), out)?;
+    if !out.verbose && !further.is_empty() {
+        let count = many(further.len() as u64, "more playbook", "more playbooks");
+        out.line(format!("\n--verbose lists {count} for this service."))?;
+    }
+    Ok(())
 }
 
 fn print_remedies(mut remedies: Vec<&PlannedRemedy>, out: &Out) -> Result<(), CliError> {

@@ -64,6 +64,14 @@ impl HostBackend for NodeBackend {
         super::services::list(self, host, service).await
     }
 
+    fn is_heartbeat_token(&self, name: &str, token: &str) -> bool {
+        super::heartbeats::is_token(&self.node, name, token)
+    }
+
+    async fn ping(&self, name: String) -> Reply<hale_api::Ping> {
+        super::heartbeats::ping(&self.node, name).await
+    }
+
     async fn risks(
         &self,
         host: Option<HostName>,

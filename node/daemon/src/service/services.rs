@@ -9,7 +9,7 @@ use hale_model::{HostName, ServiceName, Timestamp};
 use hale_pipeline::Services;
 use std::collections::BTreeMap;
 
-pub(super) const SILENT: &str = "its host does not respond";
+pub(super) const SILENT: &str = ServiceInstance::SILENT_HOST;
 pub(super) const OUTDATED: &str = "its host runs a release of Hale that reports no verdicts";
 
 pub(super) async fn list(
@@ -101,6 +101,7 @@ impl NodeState {
                         verdict: ServiceVerdict::Unknown,
                         reason: (*reason).to_owned(),
                         incident: None,
+                        checks: vec![],
                         coverage: None,
                     })
             });

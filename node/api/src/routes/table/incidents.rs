@@ -72,6 +72,10 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Viewer, Reach::Any)
             .query(&CHANGES[..2])
             .json(h::services),
+        post("/v1/heartbeats/{name}", "ping")
+            .about("Records a beat of a heartbeat of this node; the heartbeat's own token is enough")
+            .needs(Role::Operator, Reach::Node)
+            .json(async |c| c.backend().ping(c.part("name")?).await),
         get("/v1/risks", "risks")
             .about("Examines whether each service would survive a restart, a reboot and the next 2 weeks")
             .needs(Role::Viewer, Reach::Any)

@@ -1,0 +1,223 @@
+//! The configuration of this host's node, and its reload. Checks are commands, so they are added through
+//! files and a signal, and never through the API.
+
+use crate::cli::config::DEFAULT_FILE;
+use crate::cli::{CliError, Client, Globals};
+use hale_api::{ConfigStatus, Status};
+use hale_config::{Config, fragments};
+use hale_host::proc;
+use hale_model::{HostName, ServiceName};
+use hale_node::daemon::{ConfigSource, NodeError, Overrides};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// This host's node, whether or not it runs.
+pub(super) struct LocalNode {
+    pub(super) file: PathBuf,
+    data_dir: PathBuf,
+    running: Option<Running>,
+}
+
+struct Running {
+    client: Client,
+    host: HostName,
+    pid: Option<Pid>,
+}
+
+impl LocalNode {
+    pub(super) async fn find(file: Option<PathBuf>, globals: &Globals) -> Result<Self, CliError> {
+        if globals.addr.is_some() {
+            let next = "run it on that host, without --addr and HALE_ADDR";
+            return Err(CliError::usage(
+                "`hale watch` works only on this host's node",
+                next,
+            ));
+        }
+
+        // A saved login may lead to another host.
+        let data_dir = globals.data_dir();
+        let own = Globals {
+            data_dir: Some(data_dir.clone()),
+            ..Globals::default()
+        };
+        let asked = async {
+            let client = Client::new(&own)?;
+            Ok((client.local_status().await?, client))
+        };
+        let (status, client): (Status, Client) = match asked.await {
+            Ok(found) => found,
+            Err(CliError::NoNode(_) | CliError::Unreachable { .. }) => {
+                let file = file.unwrap_or_else(|| DEFAULT_FILE.into());
+                return Ok(Self {
+                    file,
+                    data_dir,
+                    running: None,
+                });
+            }
+            Err(error) => return Err(error),
+        };
+
+        let pid = pid_in(&data_dir);
+        let Some(loaded) = status.config.file.map(PathBuf::from) else {
+            let next = "create one, which may be empty, and start the node with `--config FILE`";
+            return Err(CliError::failure(
+                "the node runs without a configuration file",
+                next,
+            ));
+        };
+        let directory = pid.and_then(|pid| proc::of(pid.as_raw_nonzero().get()).cwd().ok());
+        let loaded = directory.unwrap_or_default().join(loaded);
+        if let Some(other) =
+            file.filter(|file| fs::canonicalize(file).ok() != fs::canonicalize(&loaded).ok())
+        {
+            let what = format!(
+                "the node reads {}, not {}",
+                loaded.display(),
+                other.display()
+            );
+            return Err(CliError::usage(what, "omit --config and HALE_CONFIG"));
+        }
+        let host = status.host;
+        Ok(Self {
+            file: loaded,
+            data_dir,
+            running: Some(Running { client, host, pid }),
+        })
+    }
+
+    pub(super) fn client(&self) -> Option<&Client> {
+        Some(&self.running.as_ref()?.client)
+    }
+
+    pub(super) fn host(&self) -> Option<&HostName> {
+        Some(&self.running.as_ref()?.host)
+    }
+
+    pub(super) fn runs_as_root(&self) -> bool {
+        let own = rustix::process::geteuid().as_raw();
+        self.data_dir.metadata().map_or(own, |found| found.uid()) == 0
+    }
+
+    /// Returns the file in which `hale watch` keeps a check.
+    pub(super) fn file_of(&self, name: &ServiceName) -> PathBuf {
+        fragments::directory(&self.file).join(format!("watch-{name}.toml"))
+    }
+
+    fn source(&self) -> ConfigSource {
+        ConfigSource::new(Overrides {
+            config: Some(self.file.clone()),
+            data_dir: Some(self.data_dir.clone()),
+            ..Overrides::default()
+        })
+    }
+
+    /// Returns the configuration, with the services that the node discovers.
+    pub(super) fn discover(&self) -> Result<Config, CliError> {
+        let loaded = self.source().load_and_discover();
+        loaded.map_err(|error| CliError::offline(NodeError::from(error), "correct that first"))
+    }
+
+    /// Writes or removes a fragment, and reloads the node. If that fails, the fragment is as before.
+    pub(super) async fn replace(&self, path: &Path, text: Option<&str>) -> Result<(), CliError> {
+        let before = match fs::read_to_string(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            read => Some(read.map_err(|source| CliError::file("read", path, source))?),
+        };
+        let write = |text| {
+            self.write(path, text)
+                .map_err(|source| CliError::file("write", path, source))
+        };
+        write(text)?;
+
+        let applied = match self.source().load() {
+            Ok(_) => self.reload().await,
+            Err(error) => Err(error.summary()),
+        };
+        applied.or_else(|why| {
+            write(before.as_deref())?;
+            Err(CliError::failure(
+                format!("nothing was changed: {why}"),
+                "see `hale config check`",
+            ))
+        })
+    }
+
+    fn write(&self, path: &Path, text: Option<&str>) -> io::Result<()> {
+        let Some(text) = text else {
+            return fs::remove_file(path);
+        };
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o755)
+            .create(fragments::directory(&self.file))?;
+
+        // It may hold a secret, and the node must be able to read it, as with the main file.
+        let (main, unfinished) = (self.file.metadata()?, path.with_extension("unfinished"));
+        let _ = fs::remove_file(&unfinished);
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(main.mode() & 0o644)
+            .open(&unfinished)?;
+        if rustix::process::geteuid().is_root() {
+            fchown(&file, Some(main.uid()), Some(main.gid()))?;
+        }
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(unfinished, path)
+    }
+
+    /// Makes a running node read its configuration, and waits for the result.
+    async fn reload(&self) -> Result<(), String> {
+        let Some(Running { client, pid, .. }) = &self.running else {
+            return Ok(());
+        };
+        let read = async || -> Result<ConfigStatus, String> {
+            let status = client.local_status().await;
+            status
+                .map(|own| own.config)
+                .map_err(|error| error.to_string())
+        };
+        let pid =
+            pid.ok_or("cannot find the node's process; after an upgrade, restart the node first")?;
+        let before = read().await?;
+        kill_process(pid, Signal::HUP)
+            .map_err(|error| format!("cannot signal the node: {error}"))?;
+
+        // An error that an earlier reload has left says nothing until the time is up.
+        let deadline = Instant::now() + RELOAD_TIMEOUT;
+        loop {
+            let (now, is_late) = (read().await?, Instant::now() >= deadline);
+            match now.error {
+                _ if now.reloads > before.reloads => return Ok(()),
+                Some(error) if is_late || before.error.as_ref() != Some(&error) => {
+                    return Err(format!("the node rejects its configuration: {error}"));
+                }
+                None if is_late => {
+                    return Err("the node has not reloaded its configuration in 60 s".into());
+                }
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+}
+
+/// Returns the process that holds a data directory. The recorded ID may be from another PID namespace.
+fn pid_in(data_dir: &Path) -> Option<Pid> {
+    let announced: serde_json::Value =
+        serde_json::from_slice(&fs::read(data_dir.join("api.json")).ok()?).ok()?;
+    let pid = i32::try_from(announced["pid"].as_i64()?).ok()?;
+    let own = proc::own().stat().ok()?;
+    let is_node = proc::of(pid)
+        .stat()
+        .is_ok_and(|found| found.name == own.name);
+    Pid::from_raw(pid).filter(|_| is_node)
+}
