@@ -288,6 +288,7 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
     "host/services/src/feed.rs",
+    "host/services/src/pings.rs",
     "host/services/src/health/answers/store.rs",
     "host/snapshots/src/known_good/store/archives.rs",
     "host/snapshots/src/known_good/store/disk.rs",

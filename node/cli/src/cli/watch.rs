@@ -61,7 +61,7 @@ pub(crate) struct WatchArgs {
     /// Print a token that can only ping this heartbeat, for a job that does not run as root
     #[arg(long, requires = "every", conflicts_with_all = ["url", "program", "file"])]
     http: bool,
-    /// Account that runs the program [default: nobody, if the node runs as root]
+    /// Account that runs the program [default: `nobody`, if the node runs as root]
     #[arg(long, value_name = "ACCOUNT", requires = "program", conflicts_with_all = ["url", "every"])]
     user: Option<String>,
     /// Time between checks [default: 2s for a URL, 10s for a program]
