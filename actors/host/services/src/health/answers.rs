@@ -218,7 +218,7 @@ impl Prober {
             } else {
                 ""
             };
-            Some((address.port(), format!("{question} at {address}{when}")))
+            Some((address.port(), format!("{}{when}", question.at(address))))
         };
         self.with(|state| state.records.iter().filter_map(describe).collect())
     }

@@ -106,6 +106,15 @@ impl Question {
             name: LOCALHOST.into(),
         }
     }
+
+    /// Names its probe of an address. The monitor tells probes apart by that name, so DNS, which has the
+    /// same port on UDP and TCP, needs 2.
+    pub(super) fn at(&self, address: &Address) -> String {
+        match (self.protocol, address) {
+            (Protocol::Dns, Address::Tcp(_)) => format!("{self} over TCP at {address}"),
+            _ => format!("{self} at {address}"),
+        }
+    }
 }
 
 /// The protocol's usual name.

@@ -223,7 +223,7 @@ impl Visit {
     fn report(&self) {
         let (earlier, subject, trouble) = self.record(|record| {
             let question = record.proven().map(|(question, _)| question);
-            let subject = question.map(|question| format!("{question} at {}", self.address));
+            let subject = question.map(|question| question.at(&self.address));
             let earlier = std::mem::replace(&mut record.subject, subject.clone());
             (earlier, subject, record.trouble.clone())
         });
