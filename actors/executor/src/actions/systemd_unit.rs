@@ -9,6 +9,7 @@ use hale_host::unit::shutdown;
 use hale_host::unit::{intentionally_stopped, last_run, settle_delay, start_blocker};
 use hale_host::work::hazard;
 use hale_host::{Clients, Error, Properties, ReadError, Systemd, proc};
+use hale_monitor::FailureKind;
 use hale_playbooks::steps::systemd_unit::{UnitOperation, UnitStep};
 use serde_json::{Map, Value};
 use std::future::ready;
@@ -69,15 +70,19 @@ pub(super) async fn operate(
     Ok(result.unwrap_or_else(|error| command::failure(&error)))
 }
 
-/// Returns whether the incident has shown that this unit does not respond, and it holds no data.
+/// Returns whether this is the target's unit, which does not respond and holds no data.
 async fn is_hung(attempt: &Attempt<'_>, unit: &str) -> bool {
-    let facts = crate::facts::about(attempt.env, &attempt.tools.resources);
+    let resources = &attempt.tools.resources;
+    let facts = crate::facts::about(attempt.env, resources);
     let target = facts.target();
-    let is_own = target.text("unit") == Some(unit)
-        && target.incident["service"].as_str() == target.text("name");
-    let mut events = target.incident["events"].as_array().into_iter().flatten();
-    let has_timed_out = events.any(|event| event["fields"]["cause"] == "timeout");
-    is_own && has_timed_out && matches!(facts.store().await, Ok(None))
+    let report = resources
+        .monitoring
+        .report(target.text("name").unwrap_or_default());
+    let has_timed_out = report
+        .findings
+        .iter()
+        .any(|one| one.failure.kind == FailureKind::Timeout);
+    target.text("unit") == Some(unit) && has_timed_out && matches!(facts.store().await, Ok(None))
 }
 
 /// Rejects a name that systemd's tools would read as an option or a pattern.

@@ -222,12 +222,16 @@ impl Check {
             Source::Awaited => format!("its heartbeat {name} has not come since its start"),
             _ => format!("its check {name} fails"),
         };
+        let kind = match &outcome {
+            Some(own) if own.cause == "timeout" => FailureKind::Timeout,
+            _ => FailureKind::Other,
+        };
         let observation = match state {
             State::Unknown => Observation::unknown(source, name),
             State::Ok => Observation::new(source, name, None),
             State::Warning | State::Critical => Observation {
                 threshold: self.config.every.is_none().then_some(FAILURE_THRESHOLD),
-                ..Observation::new(source, name, Some(Failure::new(FailureKind::Other, why)))
+                ..Observation::new(source, name, Some(Failure::new(kind, why)))
             },
         };
         found.observations.extend(
