@@ -45,8 +45,7 @@ fn uptime_kuma_and_gatus_set_the_verdict_of_the_service_behind_a_proxy_on_anothe
         let message = json!({"status": status, "name": "Shop", "url": url});
         proxy.post("/v1/alerts/gatus", &message)
     };
-    let senders: [&dyn Fn(bool, &str) -> Value; 2] = [&kuma, &gatus];
-    for send in senders {
+    for send in [&kuma as &dyn Fn(bool, &str) -> Value, &gatus] {
         assert_eq!(send(false, "https://shop.example.org/")["unrouted"], 1);
         assert_eq!(send(false, "https://shop.example/login")["routed"], 1);
         wait_until("the shop fails", SETTLE_TIMEOUT, || {

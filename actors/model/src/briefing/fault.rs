@@ -82,8 +82,14 @@ pub(super) fn is_alert_after_harm(incident: &Incident) -> bool {
 pub(super) fn is_start_incidental(incident: &Incident) -> bool {
     let is_tied = incident.changes.iter().any(|c| c.evidence.is_some());
     let is_limit = |s: &Symptom| s.kind == SymptomKind::Limit && s.text == statement(incident);
+
+    // Hale's own restart is the last thing that it measures of a fault that only an alert has shown.
+    let is_ended_alert = |s: &Symptom| {
+        s.kind == SymptomKind::Alert && s.ended_at.is_some() && s.text == statement(incident)
+    };
+    let mut symptoms = incident.symptoms.iter();
     incident.cause_kind == Some(crate::cause::Kind::Starting)
-        && (is_tied || incident.symptoms.iter().any(is_limit))
+        && (is_tied || symptoms.any(|s| is_limit(s) || is_ended_alert(s)))
 }
 
 /// Returns when the fault ended, if that was measured.

@@ -357,7 +357,7 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
         Some(Failure::Reset | Failure::NotHttp | Failure::ProcessStopped) => measured(Kind::Hung),
         Some(Failure::ProcessGone | Failure::ProcessZombie) => measured(Kind::Crashed),
         _ if health.is_outside() => Cause::measured(Kind::Unknown)
-            .stated_as("only outside monitoring shows the fault, and Hale finds none on this host"),
+            .because("only outside monitoring shows the fault, and Hale finds none on this host"),
         _ => measured(Kind::Unknown),
     };
     // The start of an HTML page says no more than its status.
