@@ -126,10 +126,18 @@ impl KnownGood {
         listed
     }
 
-    /// Takes back the snapshots that no client has used, for each service that now fails its clients.
+    /// Takes back the snapshots that no client has used, for each service that now fails its clients
+    /// or an outside probe.
     pub(super) fn retract_unused(&self, events: &[Event]) {
+        let fails_outside = |service: &ServiceName| {
+            let report = self.monitoring.report(service.as_str());
+            report.outside_fault().is_some()
+        };
         let failures = events.iter().filter(|event| {
-            event.kind == EventKind::HealthCheckFailed && event.origin.ends_with(CHECK_SUFFIX)
+            let is_check = event.kind == EventKind::HealthCheckFailed;
+            is_check && event.origin.ends_with(CHECK_SUFFIX)
+                || (is_check || event.outage_alert().is_some())
+                    && event.service.iter().any(fails_outside)
         });
         for service in failures.filter_map(|event| event.service.as_ref()) {
             if self.store.retract_unused(service, now()) {
