@@ -4,6 +4,7 @@ mod backtest;
 mod commands;
 mod docs;
 mod doctor;
+mod import;
 mod proxies;
 mod reload;
 mod watch;

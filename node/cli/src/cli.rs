@@ -21,6 +21,7 @@ pub(crate) mod entry;
 mod error;
 mod facts;
 mod freeze;
+mod import;
 mod incidents;
 mod init;
 mod join_token;
@@ -141,6 +142,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Recover(args) => recover::run(args, globals, out),
         ClientCommand::Config(command) => config::run(command, globals, out),
         ClientCommand::Discover(_) => discover::run(out).await,
+        ClientCommand::Import(args) => import::run(args, globals, out),
         ClientCommand::Doctor(args) => doctor::run(args, globals, out).await,
         ClientCommand::Completions(args) => manual::completions(&args, out),
         ClientCommand::Man(args) => manual::man(&args, out),

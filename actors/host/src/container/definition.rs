@@ -79,6 +79,12 @@ impl Definition {
         own.copied() != default.map(|value| Digest::of(value.as_bytes()))
     }
 
+    /// Returns whether it is known to have a label with this value.
+    pub fn has_label(&self, name: &str, value: &str) -> bool {
+        let value = Value::from(value).to_string();
+        self.inheritable.is_some() && !self.differs(&format!("Labels.{name}"), Some(&value))
+    }
+
     /// Adds what an older release did not record, from a later reading of the same settings.
     pub fn complete(&mut self, now: &Self) {
         if self.inheritable.is_none() && now.changes_since(self).is_empty() {

@@ -252,6 +252,8 @@ pub(crate) enum ClientCommand {
     Backtest(backtest::BacktestArgs),
     /// Find the servers and logs on this host, and print them as configuration
     Discover(super::discover::DiscoverArgs),
+    /// Convert the checks of Monit, NRPE or Consul, and print them as configuration
+    Import(super::import::ImportArgs),
     /// Check this host for problems that would hinder a node
     Doctor(super::doctor::DoctorArgs),
     /// Validate the configuration

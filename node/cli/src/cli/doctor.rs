@@ -7,6 +7,7 @@ mod node;
 mod notify;
 mod ports;
 mod privileges;
+mod restarters;
 mod sources;
 mod system;
 
@@ -28,8 +29,9 @@ Examples:
   hale doctor --config hale.toml --data-dir data
   sudo hale doctor --json | jq '.findings[] | select(.fix)'
 
-Checks the system, the configuration, the node, privileges, sources, the clock, ports and the disk.
-It changes nothing. Run it as the node's user. It always examines this host, so it ignores --addr.
+Checks the system, the configuration, the node, privileges, sources, the clock, ports and the disk,
+and warns if Monit or autoheal restarts a service that Hale repairs. It changes nothing. Run it as
+the node's user. It always examines this host, so it ignores --addr.
 
 Exits with 1 if a check fails. Warnings do not change the exit code.")]
 pub(crate) struct DoctorArgs {
@@ -123,6 +125,7 @@ async fn examine(args: DoctorArgs, globals: &Globals) -> Vec<Row> {
         ("node", node.check(&data_dir)),
         ("privileges", privileges::check(node.pid)),
         ("sources", sources::check(config.as_ref(), &node).await),
+        ("restarts", restarters::check(config.as_ref())),
         ("clock", clock::check(&data_dir).await),
         ("ports", ports::check(config.as_ref(), &data_dir, &node)),
         ("disk", disk::check(&data_dir)),
