@@ -38,6 +38,7 @@ stage() { # binary, root, unit directory, zsh directory
   install -D -m 644 -t "$root/$3" deploy/systemd/hale.service
   install -D -m 640 -t "$root/etc/hale" deploy/hale.toml
   install -D -m 600 -t "$root/etc/hale" deploy/systemd/hale.env
+  install -d -m 755 "$root/etc/hale/conf.d"
   install -D -m 644 -t "$root/usr/share/doc/hale" README.md
   install -D -m 644 -t "$root/usr/share/doc/hale/docs" docs/*.md
   install -D -m 644 -t "$root/usr/share/doc/hale/docs/sources" docs/sources/*.md

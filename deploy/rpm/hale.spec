@@ -54,6 +54,7 @@ fi
 /usr/bin/hale
 /usr/lib/systemd/system/hale.service
 %dir /etc/hale
+%dir /etc/hale/conf.d
 %config(noreplace) /etc/hale/hale.toml
 %config(noreplace) /etc/hale/hale.env
 %doc /usr/share/doc/hale

@@ -172,6 +172,28 @@ def a_setting_that_a_reload_applies_restarts_no_host(fleet: Fleet) -> None:
     require(not fleet.apply().changed, "a second run changed a host")
 
 
+def checks_are_added_and_removed_by_a_reload(fleet: Fleet) -> None:
+    before, host = fleet.invocations(), fleet.hosts["host-1"]
+    own = "[[telemetry.checks]]\nname = 'own'\nargv = ['true']\n"
+    host.write("/etc/hale/conf.d/own.toml", own)
+    clash = json.dumps({"hale_checks": [{"name": "own", "argv": ["true"]}]})
+    fleet.refused("another check has this name", "--limit=host-1", f"--extra-vars={clash}")
+
+    fleet.host_variables["host-1"]["hale_checks"] = [
+        {"service": "api", "url": "http://127.0.0.1:7117/readyz"},
+        {"name": "account", "argv": ["sh", "-c", "id -un > /tmp/account"]},
+    ]
+    require(fleet.apply().changed == {"host-1"}, "the checks changed another host")
+    eventually(lambda: host.sh("grep -x nobody /tmp/account && hale services api"))
+    require(not fleet.apply("--limit=host-1").changed, "a second run changed the host")
+
+    del fleet.host_variables["host-1"]["hale_checks"]
+    fleet.apply("--limit=host-1")
+    require(host.sh("ls /etc/hale/conf.d").split() == ["own.toml"], "the wrong files are left")
+    host.sh("(hale status --json || true) | jq --exit-status '.config.reloads == 3'")
+    require(fleet.invocations() == before, "a node was restarted")
+
+
 def a_new_configuration_restarts_one_host_at_a_time(fleet: Fleet) -> None:
     fleet.variables["log_format"] = "json"
     fleet.apply_in_turn()
@@ -276,6 +298,7 @@ STEPS = [
     an_invalid_configuration_is_not_installed,
     a_failed_restart_stops_the_rollout,
     a_setting_that_a_reload_applies_restarts_no_host,
+    checks_are_added_and_removed_by_a_reload,
     a_new_configuration_restarts_one_host_at_a_time,
     a_new_build_restarts_one_host_at_a_time,
     a_node_with_other_data_is_refused,

@@ -24,6 +24,7 @@ def test_deb(world: World) -> None:
         hint = host.sh(INSTALL_DEB)
         require("hale init --admin NAME && systemctl enable --now hale" in hint, hint)
         host.sh("[ ! -e /var/lib/hale ] && [ $(stat -c %a /etc/hale/hale.env) = 600 ]")
+        host.sh("[ $(stat -c %a /etc/hale/conf.d) = 755 ]")
     depends = first.sh("dpkg-query -W -f '${Depends}' hale")
     require("libc6 (>= 2." in depends and "ca-certificates" in depends, depends)
     check_sample_webhook(first)

@@ -16,6 +16,8 @@ hale_data_dir: /var/lib/hale
 # The content of /etc/hale/hale.toml, and the secret variables of /etc/hale/hale.env.
 hale_config: {}
 hale_environment: {}
+# The checks in /etc/hale/conf.d/ansible.toml.
+hale_checks: []
 
 # The first admin of a new cluster, and further users.
 hale_admin: admin

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 CLUSTER_PORT = 7118
+HEALTH_TARGETS = ("url", "http", "tcp", "unix", "pid_file")
 SCOPE_FLAGS = {"environments": "--environment", "services": "--service", "hosts": "--host"}
 
 
@@ -70,6 +71,19 @@ def toml(table: "Mapping[Any, Any]") -> str:
     return "\n".join(toml_lines(table, ""))
 
 
+def check_sections(checks: "list[Mapping[str, Any]]") -> "dict[str, object]":
+    """Returns the configuration for hale_checks. A program is unprivileged unless it has a user."""
+    health, others = [], []
+    for given in checks:
+        check = {key: value for key, value in given.items() if value is not None}
+        if any(key in check for key in HEALTH_TARGETS):
+            health.append(check)
+        else:
+            others.append({"user": "nobody", **check} if "argv" in check else check)
+    # An empty list would replace the checks of hale.toml.
+    return {"telemetry": {"health": health or None, "checks": others or None}}
+
+
 def environment_file(variables: "Mapping[str, object]") -> str:
     """Returns the content of an EnvironmentFile, as systemd.exec(5) defines it."""
     lines = []
@@ -119,6 +133,7 @@ class FilterModule:
     def filters(self) -> "dict[str, Callable[..., object]]":
         return {
             "hale_toml": toml,
+            "hale_check_sections": check_sections,
             "hale_environment_file": environment_file,
             "hale_endpoint": endpoint,
             "hale_user_add": user_add,

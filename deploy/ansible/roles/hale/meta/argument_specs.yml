@@ -37,6 +37,11 @@ argument_specs:
         type: dict
         default: {}
         description: The content of hale.toml, without node.data_dir, cluster.seeds and cluster.token_file.
+      hale_checks:
+        type: list
+        elements: dict
+        default: []
+        description: The host's checks, each with the keys of telemetry.health or of telemetry.checks.
       hale_environment:
         type: dict
         default: {}

@@ -64,4 +64,4 @@
       {{ _hale_state.record.artifact | default('') != _hale_record.artifact
          or _hale_state.record.program != _hale_record.program }}
     _hale_is_outdated: >-
-      {{ _hale_state.record != _hale_record or _hale_toml_file is changed or _hale_env_file is changed }}
+      {{ _hale_state.record != _hale_record or _hale_has_new_settings | bool }}

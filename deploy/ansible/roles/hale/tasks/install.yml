@@ -56,6 +56,15 @@
             owner: root
             mode: "0644"
 
+    # The node reads them too, so their checks must not have the names of the role's.
+    - name: Stage the host's own files of conf.d
+      ansible.builtin.shell: |
+        mkdir -m 755 conf.d
+        [ ! -d /etc/hale/conf.d ] || find /etc/hale/conf.d/ -maxdepth 1 -name '*.toml' -exec cp -pL -t conf.d {} +
+      args:
+        chdir: "{{ _hale_staging.path }}"
+      changed_when: false
+
     - name: Stage the configuration
       ansible.builtin.import_tasks: write_settings.yml
       diff: false
@@ -77,12 +86,13 @@
           - "{{ _hale_staging.path }}/hale.toml"
       changed_when: false
 
-    - name: Create /etc/hale
+    - name: Create /etc/hale and its conf.d
       ansible.builtin.file:
-        path: /etc/hale
+        path: "{{ item }}"
         state: directory
         owner: root
         mode: "0755"
+      loop: [/etc/hale, /etc/hale/conf.d]
 
     - name: Install the configuration
       ansible.builtin.import_tasks: write_settings.yml

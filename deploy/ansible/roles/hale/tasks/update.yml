@@ -35,7 +35,7 @@
     state: stopped
   when:
     - not _hale_is_reloaded | bool
-    - _hale_pid.stdout | int == _hale_state.pid or _hale_toml_file is changed or _hale_env_file is changed
+    - _hale_pid.stdout | int == _hale_state.pid or _hale_has_new_settings | bool
 
 - name: Make sure that the node runs
   ansible.builtin.import_tasks: start.yml

@@ -7,6 +7,9 @@ _hale_admin_token: >-
 # In memory, so that an interrupted run leaves no token on a disk.
 _hale_join_token_file: /run/hale-join.token
 _hale_poll_interval: 2
+# Whether write_settings.yml has changed a file, or would.
+_hale_has_new_settings: >-
+  {{ [_hale_toml_file, _hale_checks_file, _hale_checks_removal, _hale_env_file] | select('changed') | list | length > 0 }}
 
 # The fact _hale_state is what files/inspect last found on a host.
 # The files as they are now. /etc/hale/ansible.json has them as they were at the node's last start.
