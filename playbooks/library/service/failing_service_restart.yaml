@@ -19,11 +19,13 @@ metadata:
 diagnose:
   - { use: stack_may_be_restarted, measures: true, recheck: true }
   - name: error_is_its_own
-    type: condition
-    condition: >-
-      !facts.service.is_proxy || !facts.?health.?status.hasValue() &&
-      (facts.?stack.?fails_all_clients.orValue(false) && facts.?health.?failure.orValue('') != 'wrong_body' ||
-      facts.?stack.?needs.orValue([]) == [])
+    type: value
+    values:
+      is_silent: >-
+        facts.?stack.?fails_all_clients.orValue(false) && facts.?health.?failure.orValue('') != 'wrong_body'
+      stands_alone: facts.?stack.?needs.orValue([]) == []
+    expect: >-
+      !facts.service.is_proxy || !facts.?health.?status.hasValue() && (result.is_silent || result.stands_alone)
     timeout: 7s
     reason: It only passes on the errors of another server.
 

@@ -20,11 +20,13 @@ metadata:
 diagnose:
   - { use: stack_may_be_restarted, measures: true, recheck: true }
   - name: own_restart_is_no_use
-    type: condition
-    condition: >-
-      facts.service.is_proxy ? facts.?health.?status.orValue(0) in [502, 504] ||
-      facts.?health.?failure.orValue('') == 'wrong_body' ||
-      incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical']) :
+    type: value
+    values:
+      by_response: >-
+        facts.?health.?status.orValue(0) in [502, 504] || facts.?health.?failure.orValue('') == 'wrong_body'
+      by_program: incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical'])
+    expect: >-
+      facts.service.is_proxy ? result.by_response || result.by_program :
       'restart' in incident.?failed_tags.orValue([])
     reason: A restart of the service alone comes first, and a proxy may send any other status by a rule.
   - name: fault_may_lie_below
