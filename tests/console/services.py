@@ -72,4 +72,7 @@ def a_fix_is_listed(s):
 def a_dead_hosts_service_is_unknown(s):
     visitor = s.visitor().log_in("vic")
     visitor.sees("#services tr:has-text('billing')", "its host does not respond")
-    require("its host does not respond" in printed(s, "billing"), "the command omits the host")
+    require(
+        "its host does not respond" in printed(s, "billing", codes=(1,)),
+        "the command omits the host",
+    )
