@@ -123,6 +123,8 @@ pub fn of(terms: &Terms, container: Option<&Container>, is_store: bool) -> Conse
             h == Health::Unhealthy,
         )
     });
+
+    // A check that fails is preferred to one that passes.
     match checks
         .chain(health)
         .min_by_key(|(_, is_failing)| !is_failing)

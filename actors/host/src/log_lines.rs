@@ -56,18 +56,23 @@ pub fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
         author: Author::Service,
         text: text.to_owned(),
     };
+
     for text in text.lines().rev().take(MAX_LINES) {
         undated.push(text);
         let Some(second) = second_of_day(text) else {
             continue;
         };
+
+        // A gap of almost a day is a line that is slightly out of order.
         let gap = (later.unwrap_or(second) + SECONDS_PER_DAY - second) % SECONDS_PER_DAY;
         if gap < SECONDS_PER_DAY - MAX_DISORDER_SECONDS {
             (at, later) = (at.minus(Duration::from_secs(gap)), Some(second));
         }
+
         // A line without a time continues the message above it.
         lines.extend(undated.drain(..).map(|text| line(at, text)));
     }
+
     if lines.is_empty() {
         let last = undated.into_iter().take(MAX_UNDATED_LINES);
         lines.extend(last.map(|text| line(modified, text)));

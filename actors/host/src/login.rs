@@ -36,8 +36,10 @@ pub(crate) async fn as_user<T: Send + 'static>(
     if !own.is_root() || owner.is_root() {
         return Ok(connect.await);
     }
+
     let runtime = tokio::runtime::Handle::current();
     let (mut sender, receiver) = tokio::sync::oneshot::channel();
+
     // Linux keeps credentials per thread, and this one exits without running anything else. Its
     // real and saved IDs stay those of root, so the account cannot signal or trace it.
     std::thread::Builder::new().spawn(move || {
@@ -63,6 +65,7 @@ pub(crate) fn login_variables() -> Vec<(String, String)> {
     let own = records
         .find(|fields| fields.get(2) == Some(&uid.as_str()))
         .unwrap_or_default();
+
     let variables = [
         ("USER", 0, uid.as_str()),
         ("LOGNAME", 0, &uid),

@@ -47,6 +47,8 @@ pub(crate) fn controlled_by(argv: &[String]) -> Option<(Clue, String)> {
 
     let is_init_script = program.starts_with("/etc/") && program.contains("/init.d/");
     let name = base_name(program);
+
+    // `systemctl` and the other managers take the verb first, but `service` takes it last.
     let (clue, verb) = match operands[..] {
         [script] if matches!(name, "sh" | "bash") && arguments.contains(&"-c") => {
             return controlled_by(&shlex::split(script)?);

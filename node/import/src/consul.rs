@@ -129,11 +129,13 @@ fn read_service(mut block: Block, inventory: &mut Inventory) -> Result<(String, 
         let why = "The service has no check of its own.";
         inventory.unconverted.push(subject.line.because(why));
     }
+
     for check in checks {
         subject
             .checks
             .extend(read_check(check, Some(&id), inventory)?);
     }
+
     for line in block.remaining() {
         match is_same_key(&line.text, "connect") {
             true => {

@@ -174,6 +174,7 @@ impl Host {
                 let unit = self.unit_with_main_process(file)?;
                 self.only(|service| service.unit.as_ref() == Some(&unit))
             }
+            // The service's own name is the best evidence, and its product the weakest.
             Clue::Name(name) => {
                 let unit = canonical(name);
                 let software = products::name_of_daemon(name);
@@ -187,6 +188,7 @@ impl Host {
                 .or(self.only(|service| service.ports.contains(port))),
             Clue::Address(..) => None,
             Clue::Socket(socket) => {
+                // `/var/run` is a link to `/run`, and a source may use either.
                 let moved = socket
                     .strip_prefix("/var/run")
                     .map(|s| Path::new("/run").join(s));
@@ -249,6 +251,7 @@ fn describe(
     if service.has_database_sensor {
         service.checked_ports.clone_from(&service.ports);
     }
+
     // The check that the setting `port` implies ends once the service has any other.
     let section = config.services.get(name.as_str());
     let has_port_setting = section.is_some_and(|own| own.contains_key("port"));
@@ -259,6 +262,8 @@ fn describe(
         service.checked_ports.extend(endpoint.map(|(_, port)| port));
         service.checked_sockets.extend(check.unix.clone());
     }
+
+    // Its unit and its container also show the addresses that no check covers.
     service.sockets.clone_from(&service.checked_sockets);
     for unit in units
         .iter()
@@ -282,6 +287,7 @@ fn describe(
     let label = label.map(|text| Restart::try_from(Value::from(text)).unwrap_or(Restart::Ask));
     let own = setting.into_iter().chain(label);
     service.restart = own.min_by_key(|value| *value != Restart::Ask);
+
     service.is_protected = config.decision.ssh_service.as_deref() == Some(name.as_str());
     service.has_other_consent |= !config.url_checks(name).is_empty()
         || telemetry

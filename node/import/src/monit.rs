@@ -27,6 +27,7 @@ pub(crate) fn read(paths: &[PathBuf]) -> Result<Inventory, Error> {
             tokens.read(file, 0)?;
         }
     }
+
     let statements = statements::split(&tokens.all)?;
     let mut inventory = Inventory {
         unconverted: tokens.missing,
@@ -47,6 +48,7 @@ pub(crate) fn read(paths: &[PathBuf]) -> Result<Inventory, Error> {
         }
     }
 
+    // An entry runs from one `check` to the next.
     for entry in others.chunk_by(|_, next| !next.words().eat(&["check"])) {
         if let Some((header, body)) = entry.split_first() {
             entry::convert(header, body, cycle, &mut inventory);

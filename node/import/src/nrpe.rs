@@ -87,6 +87,7 @@ impl Settings {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
+
             let invalid = |why| Error::syntax(file, number, why);
             let (key, value) = line.split_once('=').ok_or(invalid("expected NAME=VALUE"))?;
             let (key, value) = (key.trim(), value.trim());
@@ -196,6 +197,7 @@ fn checking_words(command: &Command) -> Result<Vec<String>, &'static str> {
     let mut operands = words
         .iter()
         .flat_map(|word| word.split([' ', ';', '&', '|']));
+
     let is_action = parts.any(|part| ACTIONS.contains(&part))
         || operands.any(|operand| ACTIONS.contains(&base_name(operand)));
     let is_check = command.name.contains("check")

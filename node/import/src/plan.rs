@@ -60,6 +60,7 @@ pub(crate) fn make(
         check.restarts |= options.restarts_all;
     }
 
+    // A new check must not take the name of one that is already configured.
     let telemetry = &host.config.telemetry;
     let urls = telemetry
         .health
@@ -76,6 +77,8 @@ pub(crate) fn make(
 
     all.subjects.iter().for_each(|subject| plan.add(subject));
     let mut groups = std::mem::take(&mut plan.groups);
+
+    // The checks that belong to no service come last.
     groups.sort_by_key(|group| group.service.is_none());
     groups.into_iter().for_each(|group| plan.write(group));
     plan.report.sorted()
@@ -93,6 +96,7 @@ pub(crate) fn validate(toml: &str) -> Result<(), String> {
 impl<'a> Plan<'a> {
     fn add(&mut self, subject: &'a Subject) {
         let known = self.host.service_of(subject, None);
+
         let definition = self.define(subject, known);
         let own = known.cloned().unwrap_or_else(|| self.new_service(subject));
 
@@ -160,6 +164,8 @@ impl<'a> Plan<'a> {
         section
             .comments
             .push(format!("From {}", subject.line.place()));
+
+        // With a unit, systemd restarts the service, so the source's programs are not needed.
         if let Some(unit) = self.host.unit_of(subject) {
             section.set("unit", unit);
             return Some(section);
@@ -185,11 +191,13 @@ impl<'a> Plan<'a> {
     ) -> Option<String> {
         let is_remote =
             |clue: &Clue| matches!(clue, Clue::Address(host, _) if !self.host.is_local(host));
+
         let has_secret = match &check.target {
             Target::Program { argv, .. } => secrets::in_command(argv),
             Target::Http(http) => secrets::in_url(&http.url),
             _ => false,
         };
+
         let is_elsewhere = match check.target {
             Target::Program { .. } => false,
             // A local service may be checked through its public name.
@@ -197,6 +205,7 @@ impl<'a> Plan<'a> {
             _ => check.target.clues().iter().any(is_remote),
         };
 
+        // Each check is validated alone, so that an invalid one does not fail the whole import.
         let section = sections::of(check, "check", service.map(|own| own.name.as_str()));
         let toml = section.to_toml();
         let why = if is_elsewhere {
@@ -241,12 +250,14 @@ impl<'a> Plan<'a> {
             return;
         };
 
+        // The service's own section comes first, because it sets the terms for all of its checks.
         let checks = Vec::from_iter(group.checks.iter().map(|(_, check)| *check));
         let terms = consent::choose(service, &checks, &self.host.config.decision);
         let is_defined = group.definition.is_some();
         let mut section = group.definition.unwrap_or_else(|| Section::new(""));
         section.name_service(&service.name);
         section.set("restart", terms.setting);
+
         if !is_defined
             && !self
                 .host
@@ -305,6 +316,7 @@ impl<'a> Plan<'a> {
             let why = format!("Your configuration already has this check, as {name}.");
             return self.report.covered.push(check.line.because(why));
         }
+
         let mut section = sections::of(check, &self.name(subject, check), service);
         section.comments.extend(note.map(str::to_owned));
 
@@ -351,6 +363,7 @@ impl<'a> Plan<'a> {
                 let same = all.find(|own| own.file.as_deref() == Some(file.as_ref()));
                 same.map(|own| own.name.clone())
             }
+            // Virtual hosts share an address, so the `Host` header is part of the comparison.
             Target::Http(http) => {
                 let is_same = |own: &&hale_telemetry::config::HealthConfig| {
                     let host = own
@@ -361,11 +374,13 @@ impl<'a> Plan<'a> {
                         .headers
                         .iter()
                         .find(|(name, _)| name.eq_ignore_ascii_case("host"));
+
                     own.http.as_deref() == Some(http.url.as_str())
                         && (own.expect_status, &own.expect_body) == (http.status, &http.body)
                         && host.map(|(_, value)| value.reveal())
                             == wanted.map(|(_, value)| value.as_str())
                 };
+
                 let same = telemetry.health.iter().find(is_same)?;
                 Some(same.label(&same.probe(0).ok()?))
             }

@@ -57,18 +57,21 @@ fn control_files() -> Vec<PathBuf> {
     let mut pids = proc::select(is_monit).unwrap_or_default();
     pids.retain(|pid| proc::is_on_host(*pid) && is_trusted(*pid));
 
+    // As in Monit, `-c` comes first, then `~/.monitrc`, then the system's file.
     let control_file = |pid: i32| {
         let process = proc::of(pid);
         let arguments = process.arguments().ok().filter(|all| !all.is_empty())?;
         if let Some(file) = option(&arguments, 'c', "conf") {
             return Some(process.cwd().unwrap_or_default().join(file));
         }
+
         let home = variable(pid, "HOME").unwrap_or_else(|| "/root".into());
         let personal = PathBuf::from(home).join(".monitrc");
         Some(personal)
             .filter(|file| hale_host::path::is_file(file))
             .or_else(|| Format::Monit.installed())
     };
+
     let mut files = Vec::from_iter(pids.into_iter().filter_map(control_file));
     files.sort();
     files.dedup();

@@ -17,6 +17,8 @@ impl Guards<'_> {
                 return self.apply("the run", "cuts a log that is being read", Err(error));
             }
         };
+
+        // Each kind of harm has its own gate, and one objection stands for all of its logs.
         for (harm, gate, needed) in [
             (
                 Harm::LosesUnread,
@@ -33,6 +35,7 @@ impl Guards<'_> {
             let Some(first) = own.next() else {
                 continue;
             };
+
             let why = match own.count() {
                 0 => first.text.clone(),
                 others => format!("{} (and {others} more like it)", first.text),

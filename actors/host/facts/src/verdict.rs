@@ -148,6 +148,7 @@ mod tests {
                 Some(_) => "other",
             }
         };
+
         let socket = ["mill.socket"];
         assert_eq!(verdict("loaded", "active", "enabled", &[]), "clear");
         assert_eq!(verdict("loaded", "inactive", "static", &socket), "clear");
@@ -166,6 +167,7 @@ mod tests {
         target.settings.insert("name".into(), "mill".into());
         target.settings.insert("health_checks".into(), checks);
         let resources = Arc::new(crate::facts::Resources::default());
+
         let verdict = async || {
             let facts = Facts::new(target.clone(), Arc::clone(&resources));
             of(&facts, Timestamp::default()).await

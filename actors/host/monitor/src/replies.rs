@@ -55,15 +55,18 @@ impl Replies {
     }
 
     pub(crate) fn take(&mut self, now: Timestamp, reply: &Reply, records: &mut Records<'_>) {
+        // At the limit, a new channel replaces the one that has been silent for longest.
         if self.flows.len() >= MAX_CHANNELS && !self.flows.contains_key(&reply.channel) {
             let idlest = self.flows.iter().min_by_key(|(_, flow)| flow.heard_at);
             let idlest = idlest.map(|(channel, _)| *channel);
             self.flows.retain(|channel, _| Some(*channel) != idlest);
         }
+
         let flow = self.flows.entry(reply.channel).or_default();
         flow.heard_at = Some(now);
         flow.has_durations |= reply.seconds.is_some();
 
+        // Speed is compared with the route's habit, but size with what this client usually gets.
         let route = records.usual.get(reply.route_topic()).copied();
         let own = records.usual.get(reply.client_topic()).copied();
         let is_slow = route.is_some_and(|route| reply.is_slower_than(&route));
@@ -165,6 +168,7 @@ impl Flow {
             records.evidence.end(source, kind.clone());
         }
 
+        // An unusual size or duration must not move the averages that replies are judged by.
         for topic in [reply.route_topic(), reply.client_topic()] {
             let habit = records.usual.entry(topic);
             habit.succeed(now);
@@ -173,6 +177,7 @@ impl Flow {
                 habit.measure(reply.bytes, reply.seconds.filter(|_| !is_slow));
             }
         }
+
         self.clients.retain(|(client, _)| *client != reply.client);
         self.clients.truncate(MIN_OTHER_CLIENTS);
         self.clients.insert(0, (reply.client, now));
@@ -195,6 +200,7 @@ pub(crate) fn learn(reply: &Reply, usual: &mut Usual, tally: &mut Tally) {
         let is_denied = matches!(reply.status, Some(403 | 404));
         tally.record(reply.status >= Some(500), None, is_denied, reply.seconds);
     }
+
     for topic in [reply.route_topic(), reply.client_topic()] {
         match (reply.outcome, usual.get_mut(topic)) {
             (Outcome::Answered, _) => {
@@ -251,6 +257,7 @@ fn note(now: Timestamp, reply: &Reply, key: Key, evidence: &mut Evidence) {
         (_, Some(status)) => format!("end with HTTP status {status}"),
         (_, None) => "get no reply".to_owned(),
     };
+
     let failure = Failure {
         status: reply.status.filter(|_| reply.outcome != Outcome::Answered),
         ..Failure::new(FailureKind::SomeRequestsFail, format!("{what} {how}"))

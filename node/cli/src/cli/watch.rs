@@ -125,6 +125,7 @@ async fn add(args: &WatchArgs, node: &LocalNode, out: &Out) -> Result<(), CliErr
     let file = node.file_of(&target.name);
     node.replace(&file, Some(&draft.text)).await?;
     out.done(Style::Good, "Saved", &file.to_string_lossy())?;
+
     let coverage = node.coverage(target.service.as_ref()).await;
     out.value(&json!({
         "name": target.name,
@@ -140,6 +141,7 @@ async fn add(args: &WatchArgs, node: &LocalNode, out: &Out) -> Result<(), CliErr
     if args.every.is_some() && args.file.is_none() {
         print_feeding(&target.name, draft.token.as_deref(), node, out)?;
     }
+
     match (&target.service, &coverage) {
         _ if node.client().is_none() => {
             out.hint("No node is running. It will use the check once it starts.")

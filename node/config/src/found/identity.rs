@@ -100,6 +100,7 @@ impl Config {
         let telemetry = &self.telemetry;
         let monitored = telemetry.services.iter().find(|s| s.name == *service);
         let unit = text(facts, "unit").or(monitored.and_then(|s| s.unit.as_deref()));
+
         if let Some(running) = &server.unit {
             let stem = unit
                 .unwrap_or(service.as_str())
@@ -109,6 +110,8 @@ impl Config {
                 return true;
             }
         }
+
+        // Otherwise the product, the port and the unit decide, in that order, if they are set.
         let product = text(facts, "software").and_then(products::of_service);
         if product.is_some() && product != products::of_service(server.software()) {
             return false;
@@ -119,6 +122,8 @@ impl Config {
         if unit.is_some() && server.unit.is_some() {
             return false;
         }
+
+        // Without a port or two units to compare, any other match is enough.
         let mut logs = telemetry.logs.iter();
         let mut checks = telemetry.health.iter().filter(|c| c.service == *service);
         let address = text(facts, "url").filter(|_| unit.is_none());
@@ -140,6 +145,7 @@ impl Config {
         if let Some(container) = text(facts, "container") {
             return container == found.name;
         }
+
         let command = facts.get("restart_command").and_then(Value::as_array);
         let address = port(facts).map(|port| (text(facts, "host").map(str::to_owned), port));
         let url = text(facts, "url").and_then(host_and_port);
@@ -148,6 +154,7 @@ impl Config {
             found.ports.iter().any(|own| u64::from(*own) == port)
                 && self.is_local(host.as_deref(), &BTreeSet::new())
         });
+
         is_reached
             || service.as_str() == found.name
             || command.is_some_and(|words| words.iter().any(|word| *word == found.name))
@@ -162,6 +169,7 @@ impl Config {
         let telemetry = &self.telemetry;
         let monitored = telemetry.services.iter().find(|s| s.name == *service);
         let unit = text(facts, "unit").or(monitored.and_then(|s| s.unit.as_deref()));
+
         let address = port(facts).map(|port| (text(facts, "host"), port));
         let url = text(facts, "url").and_then(host_and_port);
         let url = url
@@ -171,6 +179,7 @@ impl Config {
             let has_port = found.listens.iter().any(|a| u64::from(a.port()) == port);
             has_port && self.is_local(host, &found.listens)
         });
+
         let mut logs = telemetry
             .logs
             .iter()
@@ -179,12 +188,14 @@ impl Config {
         let is_described = monitored.is_some_and(|s| s.has_process(&found.process))
             || logs.any(|log| found.logs.contains(&log.path))
             || checks.any(|c| c.unix.as_ref().is_some_and(|s| found.sockets.contains(s)));
+
         let command = facts.get("restart_command").and_then(Value::as_array);
         let restarts_it = found
             .program
             .as_ref()
             .zip(command)
             .is_some_and(|(own, words)| words.iter().any(|word| *word == own.program));
+
         restarts_it
             || service.as_str() == found.name()
             || unit.map(stem) == Some(found.stem())

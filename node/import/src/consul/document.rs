@@ -153,6 +153,7 @@ impl<'a> Parser<'a> {
                 lines.push(line);
                 continue;
             }
+
             let indent = line.split(marker).next().filter(|_| is_indented);
             let indent = indent.unwrap_or_default();
             let lines = lines.iter().map(|l| l.strip_prefix(indent).unwrap_or(l));

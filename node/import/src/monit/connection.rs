@@ -49,6 +49,8 @@ impl Connection {
             attempts: 1,
             ..Self::default()
         };
+
+        // A number in place of a keyword starts the count of cycles.
         while !words.is_empty() && words.clone().number().is_none() {
             let keyword = words.keyword().ok_or(UNKNOWN)?;
             connection.read_option(&keyword, words).ok_or(UNKNOWN)?;
@@ -65,6 +67,7 @@ impl Connection {
             "proto" | "protocol" => self.protocol = Some(words.keyword()?),
             "timeout" => self.timeout = Some(words.duration()?),
             "retry" => self.attempts = words.number()?,
+
             "type" | "tcp" | "sslauto" => {}
             "tcpssl" => self.has_tls = true,
             "ssl" | "tls" => {
@@ -77,6 +80,7 @@ impl Connection {
                     self.omit("the TLS options");
                 }
             }
+
             "request" | "method" | "http" | "hostheader" | "username" | "password" => {
                 self.read_request(keyword, words)?;
             }
@@ -97,6 +101,8 @@ impl Connection {
                 Value::Headers(all) => Some(all.clone()),
                 _ => None,
             })?),
+
+            // The password is dropped, so that it cannot reach the output.
             _ => {}
         }
         Some(())
@@ -107,6 +113,7 @@ impl Connection {
         if keyword == "status" {
             match (operator, words.number()?) {
                 ("==", status) => self.status = Some(status.try_into().ok()?),
+                // Hale accepts these statuses by default.
                 ("<", 400) | ("<=", 399) => {}
                 ("<", 201..400) | ("<=", 200..399) => self.omit("the range of statuses"),
                 _ => self.accepts_errors = true,
@@ -146,6 +153,7 @@ impl Connection {
             }
             _ => return None,
         };
+
         for _ in 0..operands {
             words.text()?;
         }
@@ -179,6 +187,7 @@ impl Connection {
             }
             return Ok(Target::Unix(socket));
         }
+
         let url = match (self.url.take(), scheme, self.port) {
             (Some(url), ..) => url,
             (None, Some(scheme), Some(port)) => {
@@ -190,6 +199,7 @@ impl Connection {
                 )
             }
             (None, None, Some(port)) => {
+                // Hale speaks only these two protocols, and neither of them over TLS.
                 if !matches!(protocol.as_deref(), None | Some("redis" | "memcache")) {
                     self.omit("the protocol");
                 } else if self.has_tls {
@@ -208,6 +218,7 @@ impl Connection {
         if self.accepts_errors {
             return Err("Hale expects one status, or any from 200 to 399.");
         }
+
         let mut http = Http::get(&url)?;
         http.is_head = self.is_head;
         http.headers = std::mem::take(&mut self.headers);

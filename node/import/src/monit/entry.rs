@@ -66,6 +66,7 @@ pub(super) fn convert(
             .extend(lines.map(|one| one.line().because(why)));
         return;
     };
+
     let mut entry = Entry {
         kind,
         subject,
@@ -90,6 +91,7 @@ pub(super) fn convert(
             entry.reject(&test.line(), why);
         }
     }
+
     entry.finish();
 }
 
@@ -133,15 +135,18 @@ impl Entry<'_> {
                 self.interval = self.interval.saturating_mul(cycles);
                 words.eat(&["cycle", "cycles"]);
             }
+            // These are the forms with a cron expression.
             "every" | "not" => {
                 self.is_scheduled = true;
                 return Err(SCHEDULED);
             }
+
             "depend" | "depends" => {
                 return Err("Hale finds what a service depends on. `depends_on` declares more.");
             }
             "onreboot" => return Err("Hale decides by its own rules what starts after a reboot."),
             "ignore" => return Err(FILES),
+
             "group" | "alert" | "noalert" => {
                 self.inventory.ignored.push(statement.line());
                 return Ok(());
@@ -174,6 +179,8 @@ impl Entry<'_> {
         if self.is_scheduled {
             return Err(SCHEDULED);
         }
+
+        // The check is kept even if its action cannot be converted.
         check.restarts = action == Action::Restart;
         let acts_on_recovery = recovery.is_some_and(|words| !words.has(&["alert"]));
         if action == Action::Other || acts_on_recovery {
@@ -181,6 +188,7 @@ impl Entry<'_> {
                 "Hale does not take over the action of this test. A playbook can run a command.";
             self.reject(&line, why);
         }
+
         self.add(check);
         Ok(())
     }
@@ -206,6 +214,7 @@ impl Entry<'_> {
             return Err(UNKNOWN);
         }
 
+        // In passive mode, Monit only alerts.
         Ok(match action {
             Action::Restart | Action::Start if self.is_passive => Action::Alert,
             other => other,
@@ -218,6 +227,8 @@ impl Entry<'_> {
         else {
             return Action::Other;
         };
+
+        // If the entry has its own programs, the command must control the same service.
         if self.methods.can_restart() {
             let is_own = self.methods.clue() == Some(clue);
             return if is_own {
@@ -242,6 +253,7 @@ impl Entry<'_> {
         let name = self.subject.name.as_str();
 
         let mut check = match &self.kind {
+            // `if 3 restarts within 5 cycles` is a limit, and not a check.
             _ if words.has(&["restart", "restarts"]) => {
                 return Err("Hale's circuit breakers limit its restarts.");
             }
@@ -249,11 +261,13 @@ impl Entry<'_> {
                 if !words.eat(&["failed"]) {
                     return Err("Hale does not test that a port is closed.");
                 }
+
                 let mut connection = Connection::read(&mut words)?;
                 let host = match &self.kind {
                     Kind::Host(address) => address,
                     _ => "localhost",
                 };
+
                 let mut check = Check::new(line.clone(), name, connection.target(host)?);
                 check.timeout = Some(connection.timeout());
                 check.failures = connection.attempts;
@@ -287,6 +301,8 @@ impl Entry<'_> {
     fn finish(mut self) {
         let starts_it = self.methods.can_restart() && !self.is_passive;
         let line = self.subject.line.clone();
+
+        // A process needs no test, because Hale watches whether it runs.
         match &self.kind {
             Kind::Process if self.is_passive => self.reject(&line, STARTS_ANYWAY),
             Kind::Process => {}
@@ -302,6 +318,7 @@ impl Entry<'_> {
         subject.is_restarted |= subject.is_process && starts_it && !self.tests_existence;
         subject.restart_command = self.methods.restart_command(subject.pid_file.as_deref());
 
+        // The best evidence comes first, and the entry's name last.
         subject.clues.extend(self.methods.clue());
         let pid_file = subject.pid_file.as_ref();
         subject

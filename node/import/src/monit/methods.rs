@@ -23,6 +23,8 @@ impl Program {
             argv: words.command().filter(|argv| !argv.is_empty())?,
             ..Self::default()
         };
+
+        // The options may come in any order.
         loop {
             if words.eat(&["uid"]) {
                 program.user = Some(account(words.text()?, Names::of_users));

@@ -34,12 +34,14 @@ pub(super) fn split(tokens: &[Token]) -> Result<Vec<Statement<'_>>, Error> {
             let why = "expected `set`, `check` or `include`";
             return Err(Error::syntax(&token.file, token.line, why));
         }
+
         if starts_statement(current, has_action, rest) {
             all.push(Statement(current));
             (start, has_action) = (at, false);
         }
         has_action |= token.is(&["then"]);
     }
+
     all.extend((start < tokens.len()).then(|| Statement(&tokens[start..])));
     Ok(all)
 }

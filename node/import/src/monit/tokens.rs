@@ -77,6 +77,7 @@ impl Tokens {
                 }
             };
 
+            // An `include` is no token itself, and the token after it is the pattern of its files.
             if let Some(value) = value {
                 let file = Rc::clone(&file);
                 let token = Token { file, line, value };
@@ -86,6 +87,7 @@ impl Tokens {
                     false => self.push(token),
                 }
             }
+
             line += rest[..length].matches('\n').count();
             rest = &rest[length..];
         }
@@ -185,6 +187,7 @@ fn unescape(text: &str) -> String {
             ('\\', Some('t')) => plain.push('\t'),
             ('\\', Some(same @ (' ' | '\\'))) => plain.push(same),
             _ => {
+                // Any other character is literal, including a backslash that starts no escape.
                 plain.push(c);
                 continue;
             }

@@ -51,12 +51,14 @@ pub(super) fn of(check: &Check, name: &str, service: Option<&str>) -> Section {
             section.set("user", user);
         }
         Target::FileAge { file, limit } => {
+            // A heartbeat is late after its period plus its grace, and Monit allows no grace.
             section.set("file", file);
             section.set("every", ConfigDuration(*limit));
             section.set("grace", "0s");
             return section;
         }
     }
+
     add_timing(&mut section, check);
     section
 }

@@ -92,6 +92,7 @@ async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
     let probe = check
         .as_monitored(&facts.resources.clients, facts.target())
         .ok_or_else(invalid)?;
+
     let timeout = check
         .timeout_ms
         .map_or(DEFAULT_TIMEOUT, Duration::from_millis);
@@ -99,12 +100,14 @@ async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
         timeout: timeout.min(MAX_TIMEOUT),
         reads_body: true,
     };
+
     let (began, began_at) = (Instant::now(), timestamp(SystemTime::now()));
     // Without a sensor, nothing knows whether the check has ever passed.
     let result = match monitored {
         Some(_) => probe.monitor(attempt).await,
         None => probe.run(attempt).await.map(|()| None),
     };
+
     let result = match result {
         Ok(None) => {
             let site = facts.resources.monitoring.check_site(&probe, attempt);
@@ -112,14 +115,18 @@ async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
         }
         other => other,
     };
+
     let (unfit, error) = (result.clone().ok().flatten(), result.err());
     let latency_ms = began.elapsed().as_millis() as u64;
+
+    // A timeout alone does not show whether the server accepts connections.
     let failure = error.as_ref().map(|error| error.kind);
     let is_reachable = match failure {
         Some(FailureKind::Timeout) => check.passive || connects(&probe).await,
         Some(FailureKind::Refused | FailureKind::NoRoute | FailureKind::NoSocket) => false,
         _ => true,
     };
+
     let body = error.as_ref().and_then(|error| error.response.as_deref());
     Ok(Health {
         check: probe.kind(),
@@ -161,6 +168,7 @@ async fn of_clients(facts: &Facts, probes: bool) -> Option<Health> {
     let body = body
         .and_then(|error| error.response.as_deref())
         .map(excerpt);
+
     (error.is_some() || report.has_just_recovered).then(|| Health {
         check: if outside.is_some() { OUTSIDE } else { CLIENTS },
         address: String::new(),

@@ -67,6 +67,8 @@ impl Rate {
         let (source, subject) = key;
         let series = evidence.get(source, subject.clone());
         let has_lasted = series.is_some_and(|series| series.has_lasted(source));
+
+        // Enough good requests in a row end a lasting fault, even before the slice is complete.
         if has_lasted && f64::from(self.good_run) * self.share >= MISSED_FAILURES {
             evidence.end(source, subject);
             *self = Self::default();
@@ -78,9 +80,11 @@ impl Rate {
         if !is_complete {
             return;
         }
+
         let slice = std::mem::take(&mut self.slice);
         self.slice.since = Some(now);
 
+        // Failures that one client provokes are no fault of the service.
         let is_provoked = slice.clients != Spread::Several && 2 * slice.singled_out > slice.bad;
         let share = f64::from(slice.bad) / f64::from(slice.total);
         if share < limit || is_provoked {
@@ -122,6 +126,7 @@ impl Slice {
             true => FailureKind::RequestsFail,
             false => FailureKind::SomeRequestsFail,
         };
+
         let message = format!("{percent} % of its requests end with HTTP status {status}");
         Failure {
             status: Some(status),

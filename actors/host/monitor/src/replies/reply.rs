@@ -81,6 +81,7 @@ impl Reply {
         let seconds = (asked - replied).max(0.0);
         let is_request =
             connection.bytes[1] < MAX_TIMED_BYTES && seconds < PERSISTENCE.as_secs_f32();
+
         Self {
             channel: Channel::Port(connection.port),
             route: 0,

@@ -37,6 +37,7 @@ impl LabeledCheck {
         {
             return Err("it or `hale.watch.expect` is longer than 1,024 bytes");
         }
+
         let request = Request::new(&url).filter(|own| own.problem().is_none());
         let (host, port) = request.ok_or("it is not an HTTP or HTTPS URL")?.endpoint();
 

@@ -101,6 +101,7 @@ fn problem_of_program(check: &CheckConfig) -> Option<Problem> {
 
     Some(
         if check.grace.is_some() || check.file.is_some() || check.token_digest.is_some() {
+            // These keys suggest a heartbeat, so the error names the key that is missing.
             (
                 "every",
                 "only a heartbeat has a grace, a file or a token",

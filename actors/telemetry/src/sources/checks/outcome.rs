@@ -52,6 +52,7 @@ pub(super) async fn run(config: &CheckConfig) -> Outcome {
                 format!("there is no account {name}"),
             );
         };
+
         if user.uid != rustix::process::geteuid().as_raw() {
             // `runuser` would log a session for each run.
             let ids = [
@@ -62,6 +63,7 @@ pub(super) async fn run(config: &CheckConfig) -> Outcome {
         }
         runner = runner.cwd("/").variable("HOME", user.home);
     }
+
     argv.extend(config.argv.iter().cloned());
 
     match runner.run(&argv).await {
@@ -101,6 +103,7 @@ fn describe_exit(argv: &[String], exit: Option<i32>) -> (&'static str, String) {
         argv.iter()
             .any(|word| word.rsplit('/').next() == Some(program))
     };
+
     let (cause, why) = match exit {
         Some(124) if runs("timeout") => ("timeout", "timed out"),
         // curl(1)
@@ -115,6 +118,7 @@ fn describe_exit(argv: &[String], exit: Option<i32>) -> (&'static str, String) {
         },
         _ => ("silent", ""),
     };
+
     let text = match (why, exit) {
         ("", None | Some(0)) => "it says nothing".to_owned(),
         ("", Some(code)) => format!("it says nothing and ends with {code}"),

@@ -26,6 +26,7 @@ impl Draft {
     pub(super) fn new(args: &WatchArgs, target: &Target, is_root: bool) -> Result<Self, CliError> {
         let token = args.http.then(new_token).transpose()?;
         let timeout = args.timeout.unwrap_or(DEFAULT_TIMEOUT);
+
         let (list, mut check) = if let Some(url) = &args.url {
             let check = json!({
                 "http": url,
@@ -43,19 +44,25 @@ impl Draft {
             });
             ("checks", check)
         } else {
+            // The node runs in another directory, so a relative path would not work there.
             let mut argv = args.program.clone();
             if let Some(program) = argv.first_mut().filter(|own| own.contains('/')) {
                 *program = absolute(Path::new(program))?;
             }
+
+            // A program gets root's privileges only if `--user` asks for them.
             let user = args.user.as_deref().or(is_root.then_some(DEFAULT_ACCOUNT));
             (
                 "checks",
                 json!({ "argv": argv, "user": user, "timeout": timeout }),
             )
         };
+
         check["name"] = json!(target.name);
         check["service"] = json!(target.service);
         check["interval"] = json!(args.interval);
+
+        // TOML has no null, so an option that was not given has no key.
         if let Value::Object(keys) = &mut check {
             keys.retain(|_, value| !value.is_null());
         }
@@ -67,10 +74,13 @@ impl Draft {
             let service = target.service.as_ref().ok_or_else(unowned)?;
             sections["services"] = json!({ service.as_str(): { "restart": restart } });
         }
+
         let text = format!(
             "# Written by `hale watch`.\n{}\n",
             to_toml(&sections).trim_end()
         );
+
+        // Parsing the text applies the node's own validation to exactly what will be saved.
         let config =
             Config::parse("the new check".as_ref(), &text).and_then(|own| own.settled("localhost"));
         let config =
@@ -113,6 +123,8 @@ impl Draft {
             }
             (None, None) => return Ok(None),
         };
+
+        // A program's output or a URL may hold a secret.
         let redacted = |text: String| redact::output(&text).into_owned();
         tried.map(redacted).map(Some).map_err(redacted)
     }

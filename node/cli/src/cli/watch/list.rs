@@ -51,6 +51,8 @@ fn rows_of(config: &Config, file: &Path) -> Vec<Row> {
         target: redact::text(target).into_owned(),
         file: file.display().to_string(),
     };
+
+    // A service's `health_url` is a check too, although it has no section of its own.
     let declared = config.services.iter().filter_map(|(name, settings)| {
         let probe = hale_services::health::Probe::of_url(settings.get("health_url")?.as_str()?)?;
         Some(row(
@@ -59,6 +61,7 @@ fn rows_of(config: &Config, file: &Path) -> Vec<Row> {
             &probe.target(),
         ))
     });
+
     let health = config.telemetry.health.iter().filter_map(|check| {
         let probe = check.probe(0).ok()?;
         Some(row(
@@ -67,6 +70,7 @@ fn rows_of(config: &Config, file: &Path) -> Vec<Row> {
             &probe.target(),
         ))
     });
+
     let others = config.telemetry.checks.iter();
     let others =
         others.map(|check| row(check.name.clone(), check.service.clone(), &describe(check)));
@@ -84,6 +88,8 @@ fn describe(check: &CheckConfig) -> String {
 
 pub(super) async fn print(node: &LocalNode, out: &Out) -> Result<(), CliError> {
     let mut rows = read(node)?;
+
+    // Only a running node has results. Without one, each state stays unknown.
     if let Some((client, host)) = node.client().zip(node.host()) {
         let snapshot: Value = client
             .get(&format!("/v1/hosts/{}/telemetry", part(host.as_str())))
@@ -92,6 +98,7 @@ pub(super) async fn print(node: &LocalNode, out: &Out) -> Result<(), CliError> {
             row.state = state(&snapshot["metrics"], &row.name);
         }
     }
+
     out.value(&json!({ "checks": rows }))?;
     if rows.is_empty() {
         return out.line("This host has no check. `hale watch --help` shows how to add one.");

@@ -48,6 +48,8 @@ impl LocalNode {
             data_dir: Some(data_dir.clone()),
             ..Globals::default()
         };
+
+        // A node that is not running is no error: it reads the files when it starts.
         let asked = async {
             let client = Client::new(&own)?;
             Ok((client.local_status().await?, client))
@@ -73,8 +75,12 @@ impl LocalNode {
                 next,
             ));
         };
+
+        // A relative path is relative to the node's working directory.
         let directory = pid.and_then(|pid| proc::of(pid.as_raw_nonzero().get()).cwd().ok());
         let loaded = directory.unwrap_or_default().join(loaded);
+
+        // A check that is saved beside any other file would never be loaded.
         if let Some(other) =
             file.filter(|file| fs::canonicalize(file).ok() != fs::canonicalize(&loaded).ok())
         {
@@ -85,6 +91,7 @@ impl LocalNode {
             );
             return Err(CliError::usage(what, "omit --config and HALE_CONFIG"));
         }
+
         let host = status.host;
         Ok(Self {
             file: loaded,
@@ -131,12 +138,14 @@ impl LocalNode {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             read => Some(read.map_err(|source| CliError::file("read", path, source))?),
         };
+
         let write = |text| {
             self.write(path, text)
                 .map_err(|source| CliError::file("write", path, source))
         };
         write(text)?;
 
+        // The fragment may be valid alone and still conflict with the other files.
         let applied = match self.source().load() {
             Ok(_) => self.reload().await,
             Err(error) => Err(error.summary()),
@@ -154,6 +163,7 @@ impl LocalNode {
         let Some(text) = text else {
             return fs::remove_file(path);
         };
+
         DirBuilder::new()
             .recursive(true)
             .mode(0o755)
@@ -170,6 +180,8 @@ impl LocalNode {
         if rustix::process::geteuid().is_root() {
             fchown(&file, Some(main.uid()), Some(main.gid()))?;
         }
+
+        // The rename keeps a reload from reading half of the file.
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
         fs::rename(unfinished, path)
@@ -186,6 +198,7 @@ impl LocalNode {
                 .map(|own| own.config)
                 .map_err(|error| error.to_string())
         };
+
         let pid =
             pid.ok_or("cannot find the node's process; after an upgrade, restart the node first")?;
         let before = read().await?;
