@@ -79,8 +79,10 @@ restart_command = ["{RESTART}", "{self.name}", "{self.port}"]
         return node.get(f"/v1/changes?service={self.name}")
 
     def release_change(self, node: Node) -> dict:
+        """Returns the change of its tree. The libraries may differ from the recording's too."""
         changes = self.changes(node)["changes"]
-        own = [change for change in changes if change["part"] == "release"]
+        wanted = ("release", str(self.tree))
+        own = [change for change in changes if (change["part"], change["subject"]) == wanted]
         require(own, f"{self.name} has no change of its release: {changes}")
         return own[0]
 
@@ -210,7 +212,7 @@ class Stored:
 
     def check_tree_is_compared(self) -> None:
         change = eventually(lambda: RESTORED.release_change(self.node))
-        require_equal("the changed tree", change["subject"], str(RESTORED.tree))
+        require("shelves.py" in change["summary"], f"the change does not name its file: {change}")
 
     def check_tree_is_restored(self) -> None:
         _restore(self.node, RESTORED)
