@@ -251,9 +251,14 @@ impl<'a> Plan<'a> {
         };
 
         // The service's own section comes first, because it sets the terms for all of its checks.
-        let checks = Vec::from_iter(group.checks.iter().map(|(_, check)| *check));
-        let terms = consent::choose(service, &checks, &self.host.config.decision);
+        // A check that is left out as harmful gives no consent.
         let is_defined = group.definition.is_some();
+        let is_kept = |check: &&Check| {
+            coverage(check, service, is_defined).is_some() || harm(check, service).is_none()
+        };
+        let checks = group.checks.iter().map(|(_, check)| *check);
+        let checks = Vec::from_iter(checks.filter(is_kept));
+        let terms = consent::choose(service, &checks, &self.host.config.decision);
         let mut section = group.definition.unwrap_or_else(|| Section::new(""));
         section.name_service(&service.name);
         section.set("restart", terms.setting);
