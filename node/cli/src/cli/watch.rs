@@ -110,7 +110,7 @@ pub(super) async fn run(args: WatchArgs, globals: &Globals, out: &Out) -> Exit {
 }
 
 async fn add(args: &WatchArgs, node: &LocalNode, out: &Out) -> Result<(), CliError> {
-    let target = Box::pin(target::find(args, &node.discover()?)).await?;
+    let target = Box::pin(target::find(args, node)).await?;
     let draft = Draft::new(args, &target, node.runs_as_root())?;
     match Box::pin(draft.try_once()).await {
         Ok(Some(summary)) => out.done(Style::Good, "Passes", &summary)?,

@@ -151,7 +151,11 @@ impl LocalNode {
             Err(error) => Err(error.summary()),
         };
         applied.or_else(|why| {
+            // The node may have loaded it after all, or may still do so.
             write(before.as_deref())?;
+            if let Some(pid) = self.running.as_ref().and_then(|own| own.pid) {
+                let _ = kill_process(pid, Signal::HUP);
+            }
             Err(CliError::failure(
                 format!("nothing was changed: {why}"),
                 "see `hale config check`",

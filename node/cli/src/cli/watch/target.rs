@@ -1,12 +1,12 @@
 //! Finds the service that a new check belongs to.
 
 use super::WatchArgs;
+use super::local::LocalNode;
 use crate::cli::CliError;
-use hale_config::Config;
 use hale_host::address::is_this_host;
-use hale_host::manager::Managed;
 use hale_model::ServiceName;
-use hale_services::health::Probe;
+use hale_model::map::HostMap;
+use hale_pipeline::map::Probed;
 
 /// The name of a check, and its service.
 pub(super) struct Target {
@@ -14,12 +14,12 @@ pub(super) struct Target {
     pub(super) service: Option<ServiceName>,
 }
 
-pub(super) async fn find(args: &WatchArgs, config: &Config) -> Result<Target, CliError> {
-    let known = config.local_services();
+pub(super) async fn find(args: &WatchArgs, node: &LocalNode) -> Result<Target, CliError> {
+    let known = node.discover()?.local_services();
     let service = match args.service.as_ref().or(args.name.as_ref()) {
         Some(named) if known.contains(named) => Some(named.clone()),
         _ if args.service.is_some() => None,
-        _ => Box::pin(behind_address(args, config)).await,
+        _ => Box::pin(behind_address(args, node)).await,
     };
 
     // A job that cron starts is no service. Any other unknown name is probably mistyped.
@@ -42,29 +42,14 @@ pub(super) async fn find(args: &WatchArgs, config: &Config) -> Result<Target, Cl
     ))
 }
 
-/// Returns the one service that listens at the first URL of a check.
-async fn behind_address(args: &WatchArgs, config: &Config) -> Option<ServiceName> {
-    let mut urls = args.url.iter().chain(&args.program);
-    let (host, port) = urls.find_map(|url| Probe::of_url(url)?.endpoint())?;
-    is_this_host(&host).await.then_some(())?;
+/// Returns the service that answers the first URL of a check, by the running node's map. For a site
+/// that is its proxy, whose failing check leads to the application behind it.
+async fn behind_address(args: &WatchArgs, node: &LocalNode) -> Option<ServiceName> {
+    let urls = args.url.iter().chain(&args.program);
+    let mut urls = urls.filter(|word| word.contains("://"));
+    let probed = urls.find_map(|url| Probed::parse(url))?;
 
-    let mut owners = vec![];
-    for (service, settings) in &config.executor.services {
-        let mut target = hale_host::Target::default();
-        target.settings.extend(settings.clone());
-        let listeners = match Managed::of(&target) {
-            Some(managed) => Box::pin(managed.listeners()).await.unwrap_or_default(),
-            None => continue,
-        };
-        let is_reached = |address: &std::net::SocketAddr| {
-            let is_other = host
-                .parse()
-                .is_ok_and(|ip: std::net::IpAddr| ip != address.ip());
-            address.port() == port && (address.ip().is_unspecified() || !is_other)
-        };
-        if listeners.tcp.keys().any(is_reached) {
-            owners.push(service.clone());
-        }
-    }
-    owners.pop().filter(|_| owners.is_empty())
+    let map: HostMap = node.client()?.get("/v1/map/local").await.ok()?;
+    let is_named = is_this_host(probed.host().trim_matches(['[', ']'])).await;
+    Some(probed.behind(&map, is_named)?.front.service)
 }
