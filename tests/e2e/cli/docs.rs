@@ -208,8 +208,8 @@ fn the_playbook_tutorial_runs_as_an_unprivileged_user() {
     let page = Page::read(&root().join("docs/playbooks.md"));
     let own = page.blocks.into_iter().filter(|b| b.language == "sh");
     let own = own.map(|b| b.code).take_while(|c| !c.contains("publish"));
-    // It starts with the service and the node of the first tutorial, and ends as that does.
-    let mut blocks = start[..2].to_vec();
+    // It starts with the service, node and check of the first tutorial, and ends as that does.
+    let mut blocks = start[..3].to_vec();
     blocks.extend(own.chain(start.last().cloned()));
     let output = run_blocks(&blocks);
     assert!(output.contains("3 cases, 0 failed"), "{output}");
@@ -227,7 +227,7 @@ fn the_runbook_page_runs_as_an_unprivileged_user() {
     let start = tutorial_blocks();
     let page = Page::read(&root().join("docs/runbooks.md"));
     let own = page.blocks.into_iter().filter(|b| b.language == "sh");
-    let mut blocks = start[..2].to_vec();
+    let mut blocks = start[..3].to_vec();
     blocks.extend(own.map(|b| b.code).chain(start.last().cloned()));
     // Unlike a reader, the script could repeat the fault before the node has indexed the playbook.
     let publish = blocks

@@ -14,23 +14,12 @@ pub(super) async fn show(world: &mut World, screen: &mut Screen) -> Result<bool,
     screen
         .cluster("`hale deploy --service billing -- ./deploy.sh` runs a script that fails halfway");
     let io = cannot("run `hale deploy`");
-    let mut command = tokio::process::Command::new(std::env::current_exe().map_err(io)?);
-    // The user's environment may name a real node.
+    let mut command = world.command("deploy").map_err(io)?;
     command
-        .env_clear()
-        .args([
-            "deploy",
-            "--json",
-            "--by",
-            "demo",
-            "--service",
-            "billing",
-            "--data-dir",
-        ])
-        .arg(&world.holder().data_dir)
+        .args(["--by", "demo", "--service", "billing"])
         .args(["--", "/bin/sh", "-c", SCRIPT])
         .arg(service::script(&world.dir.join("billing")));
-    let ended = command.kill_on_drop(true).output().await.map_err(io)?;
+    let ended = command.output().await.map_err(io)?;
     let deploy: Deploy = serde_json::from_slice(&ended.stdout).map_err(|_| {
         let output = [ended.stdout.as_slice(), &ended.stderr].concat();
         DemoError::Failed(format!(

@@ -70,8 +70,11 @@ pub(super) async fn form(
     learn(world, screen, began).await.map(Some)
 }
 
-/// Waits for the cluster and the baselines. Reports the cluster as soon as it is complete.
+/// Adds a check, and waits for the cluster and the baselines. Reports the cluster as soon as it is complete.
 async fn learn(world: &World, screen: &mut Screen, began: Instant) -> Result<Duration, DemoError> {
+    let text = format!("{}: `{}`", world.holder().host, world.watch_shop().await?);
+    screen.step(began.elapsed(), "watched", Style::Plain, &text);
+
     let learning = Instant::now();
     let nodes = world.fleet.members.len();
     let mut formed = None;

@@ -46,7 +46,7 @@ impl World {
         service::install(&world.dir.join("shop"), world.shop_port).await?;
         service::install(&world.dir.join("billing"), world.billing_port).await?;
         world.write_a_log()?;
-        screen.note("Started `shop` and `billing` (services with health checks), and `reports` (a log writer)");
+        screen.note("Started `shop` and `billing` (web services), and `reports` (a log writer)");
         // The `postgres` user must be able to reach its directory.
         let open = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(&world.dir, open)
@@ -75,6 +75,36 @@ impl World {
     /// Returns the node that monitors and remediates the services.
     pub(super) fn holder(&self) -> &Member {
         &self.fleet.members[self.affected]
+    }
+
+    /// Returns a `hale` command for the node that hosts the services.
+    pub(super) fn command(&self, name: &str) -> std::io::Result<tokio::process::Command> {
+        let mut command = tokio::process::Command::new(std::env::current_exe()?);
+
+        // The user's environment may name a real node, and the demo must not find the user's servers.
+        command.env_clear().kill_on_drop(true);
+        command.env(hale_node::daemon::DISCOVER_VARIABLE, "false");
+        command.args([name, "--json", "--data-dir"]);
+        command.arg(&self.holder().data_dir);
+        Ok(command)
+    }
+
+    /// Gives `shop` its check, as a user would. Returns the command.
+    pub(super) async fn watch_shop(&self) -> Result<String, DemoError> {
+        let url = format!("http://127.0.0.1:{}/health", self.shop_port);
+        let args = ["shop", "--url", &url, "--timeout", "400ms"];
+
+        // One slow request on a busy machine must not end the demo.
+        let io = cannot("run `hale watch`");
+        let mut command = self.command("watch").map_err(io)?;
+        let ended = command.args(args).arg("--force").output().await;
+        let ended = ended.map_err(io)?;
+        if !ended.status.success() {
+            let output = [ended.stdout, ended.stderr].concat();
+            let output = String::from_utf8_lossy(&output);
+            return Err(DemoError::Failed(format!("`hale watch` failed: {output}")));
+        }
+        Ok(format!("hale watch {}", args.join(" ")))
     }
 
     /// Returns the path of the log that `reports` writes.
@@ -125,17 +155,11 @@ impl World {
         let quoted = |p: &Path| format!("{:?}", p.to_string_lossy());
         let (dir, billing_dir) = (quoted(&self.dir.join("shop")), self.dir.join("billing"));
         let mut text = format!(
-            r#"[[telemetry.health]]
-service = "shop"
-http = "http://127.0.0.1:{shop}/health"
-timeout = "400ms"
-
-[[telemetry.logs]]
+            r#"[[telemetry.logs]]
 path = {reports_log}
 service = "reports"
 
 [services.shop]
-health_url = "http://127.0.0.1:{shop}/health"
 restart_command = [{program}, "demo-service", "restart", "--port", "{shop}", "--dir", {dir}]
 
 [services.billing]
