@@ -214,6 +214,12 @@ impl Systemd {
         Ok(Properties::parse(&output.stdout).get("SystemState").into())
     }
 
+    /// Returns the stop timeout of a unit that sets none, as `systemctl show` prints it.
+    pub async fn default_stop_timeout(&self) -> Result<String, Error> {
+        let arguments = ["show", "--value", "--property=DefaultTimeoutStopUSec"];
+        Ok(self.systemctl(&arguments).await?.stdout.trim().into())
+    }
+
     /// Returns the names of the units in a state, such as `failed`.
     pub async fn list_units(&self, state: &str) -> Result<Vec<String>, Error> {
         let state = format!("--state={state}");

@@ -23,13 +23,20 @@ pub async fn until_deadlocked(systemd: &Systemd, unit: &str) {
 
 /// Returns once a unit is stopping, its processes do nothing, and systemd would only wait before it
 /// kills them. A process that sleeps may still mean to finish, so this is for one that is known to hang.
+/// It never returns for a unit with a stop timeout of its own, which says how long its stop may take.
 pub async fn until_stuck(systemd: &Systemd, unit: &str) {
     loop {
         until_motionless(unit).await;
-        if doomed(systemd, unit).await.is_some() {
+        if doomed(systemd, unit).await.is_some() && has_default_timeout(systemd, unit).await {
             return;
         }
     }
+}
+
+async fn has_default_timeout(systemd: &Systemd, unit: &str) -> bool {
+    let own = systemd.show_one(unit, "TimeoutStopUSec").await;
+    let default = systemd.default_stop_timeout().await;
+    matches!((own, default), (Ok(own), Ok(default)) if own.get("TimeoutStopUSec") == default)
 }
 
 /// Returns once the processes that a unit has now have done nothing for a while. It never returns
