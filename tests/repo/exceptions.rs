@@ -21,6 +21,11 @@ const ADMITTED: &[Admission<'static>] = &[
         "deploy_hung_workers",
         "Ignoring the work of replaced processes would interrupt a migration that runs in batches.",
     ),
+    (
+        "tests/remedies/expected-failures.toml",
+        "probe/zone_not_served",
+        "Restoring the file unasked would also interrupt a name server that still serves other zones.",
+    ),
 ];
 
 type Admission<'a> = (&'a str, &'a str, &'a str);
