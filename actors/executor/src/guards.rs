@@ -334,6 +334,7 @@ impl<'a> Guards<'a> {
                 if Box::pin(self.was_restarted(subject)).await == Ok(true) {
                     return Err(Verdict::Recovered);
                 }
+                self.await_lasting_failure().await?;
                 self.await_responses(subject).await?;
             }
         }

@@ -1,5 +1,5 @@
 //! Spares a running service whose failing check does not show that it is broken: the check has never
-//! passed, or it times out while the service completes other requests.
+//! passed, it flaps, or it times out while the service completes other requests.
 
 use super::subject::Subject;
 use super::{Checks, Guards, Purpose, Reading, Verdict, approval};
@@ -35,6 +35,22 @@ impl Guards<'_> {
             Err(_) => Ok(None),
         };
         self.apply(&subject.name, "still completes requests", reading)
+    }
+
+    /// Holds an unattended restart until a failure that has soon followed a recovery has lasted.
+    pub(super) async fn await_lasting_failure(&self) -> Result<(), Verdict> {
+        let own = self.own();
+        let mut has_waited = false;
+        while self.is_unattended() {
+            match self.failing_checks(&own).await {
+                Some(checks) if checks.may_flap_until > Some(now()) && self.may_wait() => {}
+                None if has_waited => return Err(Verdict::Recovered),
+                _ => break,
+            }
+            has_waited = true;
+            self.pause(RESPONSE_TIMEOUT).await;
+        }
+        Ok(())
     }
 
     /// Requires approval if the subject's check has never passed.

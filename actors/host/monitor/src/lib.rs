@@ -13,6 +13,7 @@
 //! | `listeners` | finds the listeners that have had clients and are gone |
 //! | `traffic` | compares the requests before and after a deploy |
 //! | `relief` | what outdates the reports of outside monitoring |
+//! | `flaps` | whether a check that fails again may only flap |
 //! | `evidence` | the unbroken series of bad observations |
 //! | `usual` | learns what has worked |
 //! | `input` | what sources report |
@@ -21,6 +22,7 @@
 
 mod evidence;
 mod failure;
+mod flaps;
 mod host;
 mod input;
 mod judge;

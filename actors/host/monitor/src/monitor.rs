@@ -4,6 +4,7 @@ mod reading;
 
 use crate::evidence::{Evidence, Key, Subject};
 use crate::failure::{Failure, FailureKind};
+use crate::flaps::Flaps;
 use crate::input::{Connection, Endpoint, Input, Observation, Request, Role, Seen};
 use crate::judge::is_relayed;
 use crate::listeners::{Listener, Listeners};
@@ -65,6 +66,7 @@ pub struct Monitor {
     changed_at: Option<Timestamp>,
     recovered_at: Option<Timestamp>,
     relief: Relief,
+    flaps: Flaps,
     /// The last poll at which it failed its clients.
     failed_at: Option<Timestamp>,
     is_upstream_failing: bool,
@@ -136,6 +138,7 @@ impl Monitor {
                 if let Some(fault) = ended.iter().find(|s| is_own && s.has_lasted(source)) {
                     self.relief
                         .note_recovery(fault.since, now, &mut self.evidence);
+                    self.flaps.note_recovery(source, now);
                 }
                 if source.explains_clients() && !ended.is_empty() {
                     self.evidence.end_all(|(source, _), _| source.is_probe());
@@ -144,6 +147,11 @@ impl Monitor {
                 return Standing::Clear;
             }
         };
+
+        let is_first = self.evidence.get(source, subject.clone()).is_none();
+        if let Some(passed_at) = self.passes.get(&(family[0], name)).filter(|_| is_first) {
+            self.flaps.note_failure(source, *passed_at, now);
+        }
 
         let key = (source, subject);
         if let Some(series) = self.evidence.add(now, key.clone(), failure) {

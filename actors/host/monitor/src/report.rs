@@ -44,6 +44,8 @@ pub struct Checks {
     pub failing_at: Option<Timestamp>,
     /// When they last passed, if they did since the node started. While some fail, only those count.
     pub passed_at: Option<Timestamp>,
+    /// How long their failure must last to be more than a flap, if it has soon followed a recovery.
+    pub may_flap_until: Option<Timestamp>,
 }
 
 /// The evidence about a service at one time.

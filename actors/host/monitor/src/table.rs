@@ -113,6 +113,11 @@ impl Source {
         )
     }
 
+    /// Returns whether it is a URL, a program, a heartbeat or a sensor that the team has set up.
+    pub fn is_teams(self) -> bool {
+        matches!(self, Self::Url | Self::Sensor)
+    }
+
     /// Returns whether it is an answer to one of Hale's probes.
     pub fn is_probe(self) -> bool {
         matches!(

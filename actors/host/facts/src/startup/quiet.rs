@@ -82,6 +82,7 @@ mod tests {
         };
         let awaits = |passed: Option<i64>, snapshot, start| {
             let checks = hale_monitor::Checks {
+                may_flap_until: None,
                 failing_at: None,
                 passed_at: passed.map(at),
             };

@@ -191,6 +191,7 @@ impl Monitor {
                 .max()
                 .or(fails_clients.then_some(now)),
             passed_at: counted.map(|(_, at)| at).min(),
+            may_flap_until: self.flaps.until(&self.evidence),
         })
     }
 }

@@ -471,3 +471,26 @@ fn neither_a_maintenance_page_nor_a_dropped_probe_beside_served_clients_leads_to
         );
     }
 }
+
+#[test]
+fn a_check_that_fails_soon_after_a_recovery_may_flap() {
+    let at = Timestamp::from_secs;
+    for (source, kind, again, until) in [
+        (Source::Url, FailureKind::WrongBody, 20, Some(50)),
+        (Source::Sensor, FailureKind::Other, 20, Some(50)),
+        (Source::Url, FailureKind::Refused, 20, None),
+        (Source::Sensor, FailureKind::Timeout, 20, None),
+        (Source::Url, FailureKind::WrongBody, 400, None),
+    ] {
+        let mut monitors = Monitors::default();
+        for second in (0..=again).step_by(2) {
+            let fails = (2..8).contains(&second) || second == again;
+            let seen = Observation::new(source, "login", fails.then(|| Failure::new(kind, "no")));
+            monitors.take(at(second), "shop", Input::Observed(seen));
+
+            let checks = monitors.report(at(second), "shop").checks.unwrap();
+            let expected = until.filter(|_| second == again).map(at);
+            assert_eq!(checks.may_flap_until, expected, "{kind:?} at {second}");
+        }
+    }
+}

@@ -10,9 +10,6 @@ const CONFIRMATION_DELAY: Duration = Duration::from_secs(1);
 /// time for which the verdict after a run waits.
 const RECHECK_DIVISOR: u32 = 20;
 const MAX_RECHECK_DELAY: Duration = Duration::from_secs(15);
-/// A check that fails again this soon after a recovery may flap, so its failure has to last.
-const RELAPSE_PERIOD: Duration = Duration::from_mins(10);
-const MIN_RELAPSE_LENGTH: Duration = Duration::from_secs(30);
 
 /// The runs of one program.
 #[derive(Debug, Clone, Copy)]
@@ -21,9 +18,6 @@ pub(super) struct Schedule {
     began_at: Option<Timestamp>,
     /// The failures in a row.
     failures: u32,
-    failing_since: Timestamp,
-    /// When it last passed after a confirmed failure.
-    recovered_at: Option<Timestamp>,
 }
 
 impl Schedule {
@@ -32,8 +26,6 @@ impl Schedule {
             interval,
             began_at: None,
             failures: 0,
-            failing_since: Timestamp::default(),
-            recovered_at: None,
         }
     }
 
@@ -52,7 +44,7 @@ impl Schedule {
         let delay = match self.failures {
             0 => self.interval,
             1 => Duration::ZERO,
-            count if wanted_at >= Some(began_at) || !self.counts() => {
+            count if wanted_at >= Some(began_at) => {
                 let doubled = CONFIRMATION_DELAY * (1 << (count - 2).min(4));
                 doubled
                     .max(self.interval / RECHECK_DIVISOR)
@@ -70,11 +62,6 @@ impl Schedule {
 
     /// Notes a run.
     pub(super) fn record(&mut self, began_at: Timestamp, has_failed: bool) {
-        match (has_failed, self.failures) {
-            (true, 0) => self.failing_since = began_at,
-            (false, 2..) => self.recovered_at = Some(began_at),
-            _ => {}
-        }
         self.began_at = Some(began_at);
         self.failures = if has_failed {
             self.failures.saturating_add(1)
@@ -83,15 +70,9 @@ impl Schedule {
         };
     }
 
-    /// Returns whether it fails, and for long enough to be reported.
+    /// Returns whether it fails, and a second run has confirmed that.
     pub(super) fn counts(&self) -> bool {
-        let is_relapse = self
-            .recovered_at
-            .is_some_and(|at| self.failing_since.since(at) < RELAPSE_PERIOD);
-        let has_lasted = self
-            .began_at
-            .is_some_and(|at| at.since(self.failing_since) >= MIN_RELAPSE_LENGTH);
-        self.failures >= 2 && (has_lasted || !is_relapse)
+        self.failures >= 2
     }
 
     /// Returns whether it has failed only once.
@@ -129,19 +110,5 @@ mod tests {
         assert_eq!(runs(300, 45, true), [0, 1, 15, 29, 43]);
         assert_eq!(runs(86_400, 20, true), [0, 1, 15]);
         assert_eq!(runs(60, 45, true), [0, 1, 4, 7, 11, 19, 33]);
-    }
-
-    #[test]
-    fn a_failure_soon_after_a_recovery_has_to_last() {
-        let mut schedule = Schedule::new(Duration::from_secs(1));
-        let counted = (0..120).filter(|second| {
-            let has_failed = second % 20 < 6 || *second >= 80;
-            schedule.record(Timestamp::from_secs(*second), has_failed);
-            schedule.counts()
-        });
-        assert_eq!(
-            Vec::from_iter(counted),
-            Vec::from_iter((1..6).chain(110..120))
-        );
     }
 }
