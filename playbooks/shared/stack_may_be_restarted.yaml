@@ -14,8 +14,9 @@ steps:
         has(facts.health) && facts.health.check in ['http', 'https'] &&
         (facts.health.?status.orValue(0) >= 500 || facts.health.?failure.orValue('') == 'wrong_body')
       by_outside: facts.?stack.?fails_outside_probe.orValue(false)
+      by_user: facts.?stack.?fails_a_users_check.orValue(false)
       by_program: incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical'])
-    expect: result.by_clients || result.by_url || result.by_outside || result.by_program
+    expect: result.by_clients || result.by_url || result.by_outside || result.by_user || result.by_program
     reason: It still serves, and no check of the team says otherwise.
   - name: cause_allows_restart
     type: condition

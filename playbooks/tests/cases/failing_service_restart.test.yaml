@@ -22,6 +22,10 @@ cases:
     facts: { stack: { fails_all_clients: false, fails_outside_probe: true }, health: { check: outside } }
     expect: { outcome: runs, steps: [restart] }
 
+  - name: restarts one that serves some clients if the check of a service that needs it fails
+    facts: { stack: { fails_all_clients: false, fails_a_users_check: true } }
+    expect: { outcome: runs, steps: [restart] }
+
   - name: restarts one whose log only suggests a failing dependency
     facts: { cause: { kind: dependency_down, is_unexplained: false } }
     expect: { outcome: runs, steps: [restart] }

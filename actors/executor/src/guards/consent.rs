@@ -6,8 +6,8 @@ use super::{Guards, Reading, Steps, Verdict, approval};
 use crate::consent::{self, Consent, Terms};
 use crate::journal::Phase;
 use crate::run::Point;
-use hale_facts::facts::Facts;
 use hale_facts::facts::health::Health;
+use hale_facts::facts::{Facts, stack};
 use hale_host::{Optional, ReadError};
 use hale_model::SymptomKind;
 use hale_model::cause::Kind;
@@ -125,8 +125,17 @@ impl Guards<'_> {
             return Ok(true);
         }
 
-        // The consent for a failing service extends to what it needs.
-        Ok(!is_own && matches!(self.consent(&own).await?, Consent::Given(_)))
+        // The consent for a failing service extends to what it needs, whichever has the incident.
+        let users = match is_own {
+            true => Box::pin(stack::failing_users(facts)).await,
+            false => Vec::from_iter(own.service),
+        };
+        for user in users.iter().map(|name| self.of_service(name)) {
+            if matches!(self.consent(&user).await?, Consent::Given(_)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Objects to the start of a service that is missing since a reboot, unless its manager should

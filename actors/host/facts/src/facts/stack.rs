@@ -7,7 +7,7 @@ use hale_host::{ReadError, boot, time};
 use hale_model::ServiceName;
 use hale_model::change::{Part, State};
 use hale_model::products::roles;
-use hale_monitor::{Finding, Source};
+use hale_monitor::{Report, Source};
 use hale_services::health::FailureKind;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +42,8 @@ pub struct Stack {
     pub fails_all_clients: bool,
     /// Whether [outside monitoring](sources/outside.md) reports a failure that may be the service's own.
     pub fails_outside_probe: bool,
+    /// Whether it fails, so do all services that need it directly, and the team's check of one shows that.
+    pub fails_a_users_check: bool,
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Stack> {
@@ -66,6 +68,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
     let mut outside = findings.iter().filter(|one| one.source.is_outside());
     let mut stack = Stack {
         fails_outside_probe: outside.any(|one| one.failure.status.map_or(!is_proxy, |s| s >= 500)),
+        fails_a_users_check: (failing_users_in(&graph, &own, facts).iter())
+            .any(|user| fails_teams_check(&report(user))),
         all_work: true,
         loses_nothing: Box::pin(loses_nothing(facts)).await?,
         fails_all_clients: findings.first().is_some_and(|one| one.is_total),
@@ -73,9 +77,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
     };
 
     let upstream = facts.target().text("upstream_unit");
-    let is_teams =
-        |one: &Finding| one.is_confirmed && matches!(one.source, Source::Url | Source::Sensor);
-    let fails_teams_check = report(&own).findings.iter().any(is_teams);
+    let fails_own_check = fails_teams_check(&report(&own));
 
     // What a working service needs is in use, and so is everything below it.
     let mut in_use = BTreeSet::new();
@@ -113,7 +115,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
             .target()
             .text("unit")
             .is_some_and(|unit| Some(unit) == upstream);
-        let serves = report(name).served_percent > Some(0) && !(is_upstream && fails_teams_check);
+        let serves = report(name).served_percent > Some(0) && !(is_upstream && fails_own_check);
         let is_free = !serves && !in_use.contains(name) && !roles::is_system_unit(name.as_str());
         if is_free && Box::pin(loses_nothing(&other)).await? {
             stack.restartable.push(name.to_string());
@@ -147,6 +149,29 @@ async fn graph(facts: &Facts) -> Graph {
         needs.extend(declared.map(|(other, _)| (*other).clone()));
     }
     graph
+}
+
+fn fails_teams_check(report: &Report) -> bool {
+    (report.findings.iter()).any(|one| one.is_confirmed && one.source.is_teams())
+}
+
+/// Returns the services of this host that need the target directly, if it and all of them fail.
+pub async fn failing_users(facts: &Facts) -> Vec<ServiceName> {
+    let graph = Box::pin(graph(facts)).await;
+    service_of(facts).map_or(vec![], |own| failing_users_in(&graph, &own, facts))
+}
+
+fn failing_users_in(graph: &Graph, own: &ServiceName, facts: &Facts) -> Vec<ServiceName> {
+    let fails = |name: &ServiceName| {
+        let report = facts.resources.monitoring.report(name.as_str());
+        report.fault().is_some()
+    };
+    let users = graph.iter().filter(|(_, needs)| needs.contains(own));
+    let users = Vec::from_iter(users.map(|(name, _)| name.clone()));
+    match fails(own) && users.iter().all(fails) {
+        true => users,
+        false => vec![],
+    }
 }
 
 /// Returns the services of this host that neither need the target nor are needed by it.
