@@ -29,7 +29,17 @@ impl Shared {
         // The pager waits for clients, so none has to be served yet.
         match Box::pin(hale_facts::verdict::of(&facts, wall())).await {
             Verdict::Serves | Verdict::Works => ServiceState::Works,
-            Verdict::Doubtful(why) if !shows_failure(&facts).await => ServiceState::Unknown(why),
+            Verdict::Doubtful(why) if !shows_failure(&facts).await => {
+                // A server that does not listen yet passes a verification that has nothing to probe.
+                let report = facts.report();
+                let mut findings = report.findings.iter();
+                let has_failed_clients =
+                    findings.any(|one| matches!(one.source, Source::Failures | Source::ErrorRate));
+                match has_failed_clients && report.served_at <= report.relieved_at {
+                    true => ServiceState::Unserved(why),
+                    false => ServiceState::Unknown(why),
+                }
+            }
             Verdict::Doubtful(why) | Verdict::Fails(why) | Verdict::Removed(why) => {
                 ServiceState::Fails(Box::pin(failure(&facts, &why)).await)
             }

@@ -105,8 +105,11 @@ impl Run {
             }
             (_, Some(why)) => self.follow_fail_action(cursor, why),
             (ServiceState::Works, None) => self.succeed(Some(StepResult::Works), None),
-            (ServiceState::Unknown(why), None) => {
-                match self.has_verified() || waited >= RECOVERY_TIMEOUT {
+            (ServiceState::Unknown(why), None) if self.has_verified() => {
+                self.succeed(Some(StepResult::Unknown), Some(&why));
+            }
+            (ServiceState::Unknown(why) | ServiceState::Unserved(why), None) => {
+                match waited >= RECOVERY_TIMEOUT {
                     true => self.succeed(Some(StepResult::Unknown), Some(&why)),
                     false => self.examine_later(cursor, waited),
                 }

@@ -194,6 +194,8 @@ pub enum ServiceState {
     Works,
     /// Something is amiss or could not be read, and that is no failure by itself.
     Unknown(String),
+    /// Its clients have failed, and none has been served since the run began.
+    Unserved(String),
     /// It fails.
     Fails(Failure),
 }

@@ -187,6 +187,16 @@ fn a_verdict_that_cannot_be_read_undoes_nothing() {
 }
 
 #[test]
+fn a_run_waits_for_a_failed_client_to_be_served() {
+    let setup = for_outage(samples::playbook(), Kind::Hung);
+    let world = ended(setup, ServiceState::Unserved("its requests fail".into()));
+
+    let unconfirmed = (OutcomeStatus::Success, Some(StepResult::Unknown));
+    assert_eq!(result(&world), unconfirmed);
+    assert!(world.now >= Duration::from_secs(30), "{:?}", world.now);
+}
+
+#[test]
 fn a_second_fault_spares_a_repair_whose_health_check_fails() {
     let run = |condition: &str, service| {
         let mut playbook = samples::playbook();
