@@ -7,6 +7,7 @@ use crate::actions::now;
 use hale_facts::facts::{cause, health};
 use hale_host::ReadError;
 use hale_host::container::Health;
+use hale_model::SymptomKind;
 use hale_model::decision::OVERLOAD_GATE;
 use hale_playbooks::language::Impact;
 use std::time::Duration;
@@ -39,16 +40,23 @@ impl Guards<'_> {
 
     /// Holds an unattended restart until a failure that has soon followed a recovery has lasted.
     pub(super) async fn await_lasting_failure(&self) -> Result<(), Verdict> {
-        let own = self.own();
-        let mut has_waited = false;
-        while self.is_unattended() {
-            match self.failing_checks(&own).await {
-                Some(checks) if checks.may_flap_until > Some(now()) && self.may_wait() => {}
-                None if has_waited => return Err(Verdict::Recovered),
-                _ => break,
-            }
-            has_waited = true;
+        let mut symptoms = self.intent.incident.symptoms.iter();
+        let is_for_check = symptoms.any(|symptom| symptom.kind == SymptomKind::Check);
+        let service = self.intent.plan.service.as_ref();
+        let Some(service) = service.filter(|_| is_for_check && self.is_unattended()) else {
+            return Ok(());
+        };
+
+        // The time is read once, so that another check that flaps cannot prolong the wait.
+        let (began, read) = (now(), || (self.ports.checks)(service.clone()));
+        let failing = read().await.filter(|checks| checks.failing_at.is_some());
+        let until = failing.and_then(|checks| checks.may_flap_until);
+        while until > Some(now()) && self.may_wait() {
             self.pause(RESPONSE_TIMEOUT).await;
+            let has_passed = |own: Checks| own.failing_at.is_none() && own.passed_at >= Some(began);
+            if read().await.is_some_and(has_passed) {
+                return Err(Verdict::Recovered);
+            }
         }
         Ok(())
     }

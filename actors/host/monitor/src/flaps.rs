@@ -35,15 +35,17 @@ impl Flaps {
         }
     }
 
-    /// Returns when the failure will have lasted. A service that answers no one has no such time.
+    /// Returns when the failure will have lasted. A service that answers no one has no such time. A
+    /// program's timeout does not show that, because the program may wait for anything.
     pub(crate) fn until(&self, evidence: &Evidence) -> Option<Timestamp> {
         use FailureKind::{NoSocket, Refused, Timeout};
-        let mut failing = evidence.of(|source| source.is_teams() || source.explains_clients());
-        let is_dead = evidence
-            .of(|source| source == Source::Runtime)
-            .next()
-            .is_some();
-        let answers = failing.all(|(_, s)| !matches!(s.failure.kind, NoSocket | Refused | Timeout));
-        self.lasts_at.filter(|_| answers && !is_dead)
+        let is_silent = evidence.iter().any(|((source, _), series)| match source {
+            Source::Runtime => true,
+            Source::Url | Source::Check => {
+                matches!(series.failure.kind, NoSocket | Refused | Timeout)
+            }
+            _ => false,
+        });
+        self.lasts_at.filter(|_| !is_silent)
     }
 }

@@ -7,7 +7,7 @@ use hale_host::{ReadError, boot, time};
 use hale_model::ServiceName;
 use hale_model::change::{Part, State};
 use hale_model::products::roles;
-use hale_monitor::{Report, Source};
+use hale_monitor::{Finding, Report, Source};
 use hale_services::health::FailureKind;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -155,22 +155,42 @@ fn fails_teams_check(report: &Report) -> bool {
     (report.findings.iter()).any(|one| one.is_confirmed && one.source.is_teams())
 }
 
-/// Returns the services of this host that need the target directly, if it and all of them fail.
+/// Returns the services of this host that need the target directly, if it serves no one and all of them
+/// fail. A check that has never passed may be wrong, so it does not count.
 pub async fn failing_users(facts: &Facts) -> Vec<ServiceName> {
     let graph = Box::pin(graph(facts)).await;
     service_of(facts).map_or(vec![], |own| failing_users_in(&graph, &own, facts))
 }
 
 fn failing_users_in(graph: &Graph, own: &ServiceName, facts: &Facts) -> Vec<ServiceName> {
+    let report = |name: &ServiceName| facts.resources.monitoring.report(name.as_str());
+    let serves = report(own).fault().is_none() || report(own).served_percent > Some(0);
+    if serves || roles::is_system_unit(own.as_str()) {
+        return vec![];
+    }
+
+    // After a reboot, only the snapshot knows that a program has passed.
     let fails = |name: &ServiceName| {
-        let report = facts.resources.monitoring.report(name.as_str());
-        report.fault().is_some()
+        let (report, user) = (report(name), facts.of_service(name));
+        let known = user
+            .as_ref()
+            .and_then(|user| user.known_good().ok().flatten());
+        let has_passed = |one: &Finding| {
+            let id = super::health::sensor_id(&one.subject);
+            report.checks.is_some_and(|own| own.passed_at.is_some())
+                || known
+                    .as_ref()
+                    .is_some_and(|known| known.passed_checks.contains(&id))
+        };
+        let mut checks = report.findings.iter().filter(|one| one.source.is_teams());
+        report.fault().is_some() && checks.all(has_passed)
     };
     let users = graph.iter().filter(|(_, needs)| needs.contains(own));
     let users = Vec::from_iter(users.map(|(name, _)| name.clone()));
-    match fails(own) && users.iter().all(fails) {
-        true => users,
-        false => vec![],
+    if users.iter().all(fails) {
+        users
+    } else {
+        vec![]
     }
 }
 

@@ -106,7 +106,6 @@ impl Monitor {
                 sources.all(|source| evidence.get(source, Subject::Named(name.clone())).is_none())
             })
         };
-        let is_teams = |source| matches!(source, Source::Url | Source::Sensor);
 
         let recent = self
             .outcomes
@@ -124,7 +123,7 @@ impl Monitor {
             changed_at: self.changed_at,
             served_percent: (all > 0).then(|| (100 * served).div_ceil(all) as u8),
             passes_teams_check: (passes(Source::Url) || passes(Source::Sensor))
-                && evidence.of(is_teams).next().is_none(),
+                && evidence.of(Source::is_teams).next().is_none(),
             passes_a_probe: passes(Source::Probe),
             is_upstream_failing: self.is_upstream_failing,
             is_examination: false,

@@ -479,7 +479,8 @@ fn a_check_that_fails_soon_after_a_recovery_may_flap() {
         (Source::Url, FailureKind::WrongBody, 20, Some(50)),
         (Source::Sensor, FailureKind::Other, 20, Some(50)),
         (Source::Url, FailureKind::Refused, 20, None),
-        (Source::Sensor, FailureKind::Timeout, 20, None),
+        (Source::Sensor, FailureKind::Timeout, 20, Some(50)),
+        (Source::Url, FailureKind::Timeout, 20, None),
         (Source::Url, FailureKind::WrongBody, 400, None),
     ] {
         let mut monitors = Monitors::default();

@@ -146,14 +146,14 @@ impl LocalNode {
         write(text)?;
 
         // The fragment may be valid alone and still conflict with the other files.
-        let applied = match self.source().load() {
-            Ok(_) => self.reload().await,
-            Err(error) => Err(error.summary()),
+        let (applied, signalled) = match self.source().load() {
+            Ok(_) => (self.reload().await, self.running.as_ref()),
+            Err(error) => (Err(error.summary()), None),
         };
         applied.or_else(|why| {
             // The node may have loaded it after all, or may still do so.
             write(before.as_deref())?;
-            if let Some(pid) = self.running.as_ref().and_then(|own| own.pid) {
+            if let Some(pid) = signalled.and_then(|own| own.pid) {
                 let _ = kill_process(pid, Signal::HUP);
             }
             Err(CliError::failure(

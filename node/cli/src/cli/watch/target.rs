@@ -30,6 +30,7 @@ pub(super) async fn find(args: &WatchArgs, node: &LocalNode) -> Result<Target, C
     }
     let what = match args.service.as_ref().or(args.name.as_ref()) {
         Some(name) => format!("this host has no service {name}"),
+        None if node.client().is_none() => "only a running node can find a URL's service".into(),
         None => "cannot tell which service of this host the check is about".to_owned(),
     };
     let names = Vec::from_iter(known.iter().map(ServiceName::as_str)).join(", ");
