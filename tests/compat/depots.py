@@ -156,7 +156,14 @@ def _restore(node: Node, depot: Depot) -> None:
     node.cli("approve", request["id"], "--by", "ada")
 
     eventually(lambda: depot.require_release(GOOD_RELEASE))
-    wait_for("the incident to end", lambda: not node.get("/v1/incidents")["incidents"])
+
+    # A busy machine can open other incidents, such as one about latency.
+    def require_end() -> None:
+        incidents = node.get("/v1/incidents")["incidents"]
+        is_open = any(incident["id"] == request["incident"] for incident in incidents)
+        require(not is_open, f"{request['incident']} has not ended: {incidents}")
+
+    eventually(require_end)
 
 
 def _risks(node: Node) -> list[str]:
