@@ -124,7 +124,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_CONSENT;
+pub const RULES: u32 = RULES_WITH_SHARED_FAULTS;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -172,6 +172,8 @@ pub const RULES_WITH_DEPLOYS: u32 = 21;
 pub(crate) const RULES_WITH_DELTAS: u32 = 22;
 /// Records that the check programs of an upgraded cluster are no consent to restarts.
 const RULES_WITH_CONSENT: u32 = 23;
+/// One useless restart of a running service stops that of the hosts that failed at the same time.
+const RULES_WITH_SHARED_FAULTS: u32 = 24;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {

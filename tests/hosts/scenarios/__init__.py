@@ -15,6 +15,7 @@ from .fleet import (
     bad_release_on_one_host,
     fault_returns_after_each_restart,
     one_approval,
+    shared_upstream_fails_a_check,
     useful_restart,
     useless_restart,
 )
@@ -44,6 +45,7 @@ ALL = [
     database_host_dies,
     database_disk_full,
     useless_restart,
+    shared_upstream_fails_a_check,
     useful_restart,
     fault_returns_after_each_restart,
     one_approval,

@@ -1,9 +1,11 @@
 """Faults of a service that runs on many hosts."""
 
 import re
+import threading
 import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from lab import each
+from lab import RUNNER, each
 from traffic import status
 
 # A worker fails every request if this file is newer than the worker.
@@ -15,19 +17,59 @@ ALWAYS_ASK = "[decision]\nauto_revert = false\n"
 
 
 def useless_restart(lab):
-    """A restart that does not help runs on at most 2 of 8 hosts, and one page is sent."""
+    """A restart that does not help runs on 1 of 8 hosts, and one page is sent."""
     lab.start(web_hosts=8)
     broken_at = lab.step("OUTAGE: all shops fail, also after a restart")
     each(lab.web, lambda host: host.run(f"touch --date=tomorrow {FAULT}"))
     page = lab.expect_page(broken_at, "shop")
-    lab.wait_for_runs(2)
+    lab.wait_for_runs(1)
     lab.outlast_deadline(time.time())
-    lab.expect(len(lab.restarted()) == 2, f"the shop was restarted on {lab.restarted()}")
+    lab.expect(len(lab.restarted()) == 1, f"the shop was restarted on {lab.restarted()}")
     stops = [hook for hook in lab.receivers.hooks() if "stopped the rollout" in hook.body["text"]]
     lab.expect(len(stops) == 1, f"{len(stops)} messages say that the rollout has stopped")
 
     lab.step("the fault ends")
     each(lab.web, lambda host: host.run(f"rm {FAULT}"))
+    lab.wait_until_resolved(page)
+    lab.expect_only_page(page)
+    expect_no_breaker(lab)
+
+
+class Partner(BaseHTTPRequestHandler):
+    """An API outside the cluster."""
+
+    status = 200
+
+    def do_GET(self):
+        self.send_response(Partner.status)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def shared_upstream_fails_a_check(lab):
+    """A check that fails on 10 hosts because of their upstream causes one restart and one page."""
+    lab.start(web_hosts=10)
+    partner = ThreadingHTTPServer((RUNNER, 0), Partner)
+    threading.Thread(target=partner.serve_forever, daemon=True).start()
+    lab.callback(partner.shutdown)
+
+    lab.step("each shop gets a check that needs the partner")
+    request = f"curl --fail --silent --show-error http://{RUNNER}:{partner.server_port}/"
+    each(lab.web, lambda host: host.run(f"hale watch checkout --service shop -- {request}"))
+    time.sleep(30)
+
+    broken_at = lab.step("OUTAGE: the partner fails")
+    Partner.status = 500
+    page = lab.expect_page(broken_at, "shop")
+    lab.wait_for_runs(1)
+    lab.outlast_deadline(time.time())
+    starts = [host.starts("shop") for host in lab.web]
+    lab.insist(sum(starts) <= len(starts) + 1, f"the shops were started {starts} times")
+
+    lab.step("the partner works again")
+    Partner.status = 200
     lab.wait_until_resolved(page)
     lab.expect_only_page(page)
     expect_no_breaker(lab)

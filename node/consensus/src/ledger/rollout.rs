@@ -1,4 +1,4 @@
-//! Tries a fix on one host before the others that need it, and stops it after 2 failures.
+//! Tries a fix on one host before the others that need it, and stops it if it does not help.
 //!
 //! Each host's latest run is its trial. The lease says whether the run passed its verification, and
 //! the host's [`Observer`] whether the fault stayed away. An unknown result counts as a failure,
@@ -9,7 +9,7 @@ mod observer;
 pub use observer::{Health, Observer, RELAPSE_PERIOD};
 
 use super::queue::Blocked;
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_URGENCY, Row};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_SHARED_FAULTS, RULES_WITH_URGENCY, Row};
 use hale_model::ledger::{
     Acquire, Answer, Disposition, HOST_SHARE_BREAKER, ROLLOUT_TURN, Refusal, RolloutClaim,
     TrialVerdict, Waiting, WaitsFor,
@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// A rollout stops once it has failed on this many hosts.
 const MAX_FAILURES: usize = 2;
+/// A fault that begins at most this long after another host's run has started is taken to be shared.
+const SHARED_PERIOD: Duration = Duration::from_secs(60);
 /// A fault that begins this long after a run is unrelated to its result.
 const RELATED_PERIOD: Duration = Duration::from_secs(30 * 60);
 /// Limit on stored trials. The oldest that has a result goes first.
@@ -44,6 +46,18 @@ enum State {
     Helped,
     /// With the log index at which that became known.
     Failed(u64),
+    /// The same for a run that has ended with the fault measured to be still there.
+    Useless(u64),
+}
+
+impl State {
+    /// Returns the log index at which a run became known to have failed.
+    fn failed_at(self) -> Option<u64> {
+        match self {
+            Self::Failed(at) | Self::Useless(at) => Some(at),
+            Self::Running | Self::Verified | Self::Helped => None,
+        }
+    }
 }
 
 /// The run of one host in a rollout.
@@ -87,7 +101,7 @@ impl Tally {
                 State::Running => tally.running += 1,
                 State::Verified => tally.verified += 1,
                 State::Helped => tally.helped += 1,
-                State::Failed(_) => tally.failed += 1,
+                State::Failed(_) | State::Useless(_) => tally.failed += 1,
             }
         }
         tally
@@ -149,7 +163,7 @@ impl Ledger {
             let counts = match trial.state {
                 State::Running | State::Verified => true,
                 State::Helped => is_related,
-                State::Failed(at) => is_related && at >= candidate.approved_at,
+                State::Failed(at) | State::Useless(at) => is_related && at >= candidate.approved_at,
             };
             counts && trial.key == candidate.trial.key && trial.node != candidate.trial.node
         })
@@ -159,9 +173,26 @@ impl Ledger {
         Tally::of(self.trials.values().filter(|trial| trial.key == *key))
     }
 
+    /// Returns after how many failures on other hosts a run is refused. Services that still run and fail
+    /// together most likely lack something that they share, so one useless restart is enough.
+    fn max_failures(&self, candidate: &Candidate) -> usize {
+        let key = &candidate.trial.key;
+        let interrupts = key.playbook.is_none() && !key.is_down;
+        let is_shared = self.precedents(candidate).all(|(_, trial)| {
+            matches!(trial.state, State::Useless(_))
+                && candidate.fault_since.since(trial.started_at) <= SHARED_PERIOD
+        });
+        if interrupts && is_shared {
+            1
+        } else {
+            MAX_FAILURES
+        }
+    }
+
     /// Returns whether a run's fix has failed on too many other hosts.
     pub(super) fn is_rollout_stopped(&self, candidate: &Candidate) -> bool {
-        Tally::of(self.precedents(candidate).map(|(_, trial)| trial)).failed >= MAX_FAILURES
+        let tally = Tally::of(self.precedents(candidate).map(|(_, trial)| trial));
+        tally.failed >= self.max_failures(candidate)
     }
 
     /// Refuses a run for good if its fix has failed on too many other hosts.
@@ -172,9 +203,10 @@ impl Ledger {
     ) -> Option<Applied> {
         let failed = self
             .precedents(candidate)
-            .filter(|(_, t)| matches!(t.state, State::Failed(_)));
-        let failed = Vec::from_iter(failed.take(MAX_FAILURES));
-        let fence = *failed.get(MAX_FAILURES - 1)?.0;
+            .filter(|(_, t)| t.state.failed_at().is_some());
+        let max_failures = self.max_failures(candidate);
+        let failed = Vec::from_iter(failed.take(max_failures));
+        let fence = *failed.get(max_failures - 1)?.0;
         let hosts = failed
             .iter()
             .filter_map(|(_, trial)| self.roster.get(&trial.node));
@@ -241,7 +273,10 @@ impl Ledger {
             // A host that needs the fix again counts as failed until a run succeeds.
             trial.state = match known.state {
                 State::Running | State::Helped => State::Running,
-                State::Failed(at) if at < candidate.approved_at => State::Running,
+                State::Failed(at) | State::Useless(at) if at < candidate.approved_at => {
+                    State::Running
+                }
+                State::Useless(_) => State::Useless(index),
                 State::Verified | State::Failed(_) => State::Failed(index),
             };
             trial.announcer = known.announcer.filter(|_| trial.state != State::Running);
@@ -276,6 +311,7 @@ impl Ledger {
                 let state = match (outcome, disposition) {
                     (OutcomeStatus::Success, _) => Some(State::Verified),
                     (_, Disposition::Released) => before.filter(|state| *state != State::Running),
+                    (_, Disposition::Done) => Some(self.useless(index)),
                     _ => Some(State::Failed(index)),
                 };
                 self.settle(lease.fence, state);
@@ -301,13 +337,23 @@ impl Ledger {
         }
         match (trial.map(|trial| trial.state), verdict) {
             (Some(State::Verified), Helped) => self.settle(fence, Some(State::Helped)),
-            (Some(State::Verified), Persists | Lost) | (Some(State::Helped), Persists) => {
+            (Some(State::Verified), Persists) => self.settle(fence, Some(self.useless(index))),
+            (Some(State::Verified), Lost) | (Some(State::Helped), Persists) => {
                 self.settle(fence, Some(State::Failed(index)))
             }
-            (Some(State::Helped | State::Failed(_)), Obsolete) => self.settle(fence, None),
+            (Some(State::Helped | State::Failed(_) | State::Useless(_)), Obsolete) => {
+                self.settle(fence, None)
+            }
             _ => {}
         }
         Ok(Applied::nothing())
+    }
+
+    fn useless(&self, index: u64) -> State {
+        match self.rules() >= RULES_WITH_SHARED_FAULTS {
+            true => State::Useless(index),
+            false => State::Failed(index),
+        }
     }
 
     /// Sets a trial's state or removes it. Successes end with their rollout, so that the next fault

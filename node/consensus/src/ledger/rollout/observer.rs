@@ -89,9 +89,10 @@ impl Observer {
                 State::Helped => {
                     (health == Health::Failing || !ledger.is_rolling_out(key)).then_some(Obsolete)
                 }
-                State::Failed(_) => (watch.measure(now, health == Health::Healthy)
-                    >= Some(SOAK_PERIOD))
-                .then_some(Obsolete),
+                State::Failed(_) | State::Useless(_) => {
+                    (watch.measure(now, health == Health::Healthy) >= Some(SOAK_PERIOD))
+                        .then_some(Obsolete)
+                }
             };
             commands.extend(verdict.map(|verdict| Command::Trial {
                 node,

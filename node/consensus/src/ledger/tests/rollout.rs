@@ -33,7 +33,11 @@ fn refused(ledger: &mut Ledger, request: Acquire) -> Refusal {
 }
 
 fn run_verified(ledger: &mut Ledger, by: u8, run: u8) -> Fence {
-    let fence = granted(ledger, 20, restart(by, run));
+    verified(ledger, by, run, restart(by, run))
+}
+
+fn verified(ledger: &mut Ledger, by: u8, run: u8, request: Acquire) -> Fence {
+    let fence = granted(ledger, 20, request);
     done(ledger, 20, close(fence, by, &format!("run {run}")));
     fence
 }
@@ -56,11 +60,11 @@ fn observe(ledger: &mut Ledger, by: u8, course: &[(Health, usize)]) {
     }
 }
 
-/// Returns a ledger in which the fault persisted on host 0 and returned on host 1.
+/// Returns a ledger in which the fault persisted on host 0, and a later one returned on host 1.
 fn stopped(mut ledger: Ledger) -> Ledger {
     run_verified(&mut ledger, 0, 1);
     observe(&mut ledger, 0, &[(Health::Failing, 40)]);
-    run_verified(&mut ledger, 1, 2);
+    verified(&mut ledger, 1, 2, restart_for(1, 2, 120, false));
     observe(
         &mut ledger,
         1,
@@ -96,7 +100,7 @@ fn two_failures_stop_every_restart_with_one_message_until_the_fault_ends() {
     for (run, is_first) in [(3, true), (3, true), (4, false)] {
         let (fix, hosts) = ("a restart".into(), "host-0 and host-1".into());
         assert_eq!(
-            refused(&mut ledger, restart(2, run)),
+            refused(&mut ledger, restart_for(2, run, 120, false)),
             Refusal::RolloutStopped {
                 fix,
                 hosts,
@@ -105,7 +109,30 @@ fn two_failures_stop_every_restart_with_one_message_until_the_fault_ends() {
         );
     }
     observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
-    granted(&mut ledger, 20, restart(2, 5));
+    granted(&mut ledger, 20, restart_for(2, 5, 240, false));
+}
+
+#[test]
+fn one_useless_restart_stops_that_of_the_running_services_that_failed_with_it() {
+    let after_one = |is_down| {
+        let mut ledger = cluster();
+        verified(&mut ledger, 0, 1, restart_for(0, 1, 0, is_down));
+        observe(&mut ledger, 0, &[(Health::Failing, 40)]);
+        ledger.reopened()
+    };
+    let stop = Refusal::RolloutStopped {
+        fix: "a restart".into(),
+        hosts: "host-0".into(),
+        is_first: true,
+    };
+    assert_eq!(
+        refused(&mut after_one(false), restart_for(1, 2, 30, false)),
+        stop
+    );
+
+    // A later fault may be another one, and a start interrupts no one.
+    granted(&mut after_one(false), 20, restart_for(1, 2, 120, false));
+    granted(&mut after_one(true), 20, restart_for(1, 2, 0, true));
 }
 
 #[test]
