@@ -145,10 +145,16 @@ impl Monitoring {
         changed_at.max(*lock(&self.recheck))
     }
 
-    /// Takes the wording of an error that a service has just logged. Returns whether a probe is its cause.
-    pub fn has_provoked(&self, name: &str, wording: &str) -> bool {
+    /// Takes an error that a service has just logged. Returns whether a probe is its cause.
+    pub fn has_provoked(&self, name: &str, line: &str) -> bool {
         let service = lock(&self.services).get(name).cloned();
-        service.is_some_and(|service| service.prober.has_provoked(wording))
+        service.is_some_and(|service| service.prober.has_provoked(line))
+    }
+
+    /// Returns the same for a line of any age, and learns nothing from it.
+    pub fn provokes(&self, name: &str, line: &str) -> bool {
+        let service = lock(&self.services).get(name).cloned();
+        service.is_some_and(|service| service.prober.provokes(line))
     }
 
     /// Passes on lines to the services whose clients are watched.

@@ -40,7 +40,7 @@ static STACK_FRAME: Pattern = Pattern::new(r#"^\s+(at |File "|from |\.\.\. |[\^~
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Log {
-    /// The last 15 lines, oldest first, without stack frames and lines about clients' requests.
+    /// The last 15 lines, oldest first, without stack frames and lines about clients' requests or Hale's probes.
     pub lines: Vec<String>,
     /// All lines of the period, oldest first. They are not masked, so that they can be diagnosed.
     #[serde(skip)]
@@ -137,6 +137,18 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     );
     let mut logs = vec![in_journal?, in_container];
     logs.extend(in_files?);
+
+    // A probe is a client too.
+    for line in logs.iter_mut().flatten() {
+        if facts
+            .resources
+            .monitoring
+            .provokes(facts.name(), &line.text)
+        {
+            line.author = Author::Client;
+        }
+    }
+
     let frames = logs.iter().flatten().map(|line| &line.text);
     let frames = frames
         .filter(|text| STACK_FRAME.matches(text))

@@ -63,8 +63,6 @@ struct State {
     watched_at: Option<Instant>,
     round: Option<JoinHandle<()>>,
     round_at: Option<Instant>,
-    /// When a request was last sent or ended.
-    sent_at: Option<Instant>,
     provoked: provoked::Provoked,
     /// Whether its proxy's probe fails, so that its own are due.
     is_suspected: bool,
@@ -189,14 +187,24 @@ impl Prober {
         self.with(|state| state.is_suspected = true);
     }
 
-    /// Takes the wording of an error that the service has just logged. Returns whether a probe is its cause.
-    pub(crate) fn has_provoked(&self, wording: &str) -> bool {
-        self.with(|state| state.provoked.take(wording, Instant::now()))
+    /// Takes an error that the service has just logged. Returns whether a probe is its cause.
+    pub(crate) fn has_provoked(&self, line: &str) -> bool {
+        self.with(|state| state.provoked.take(line, Instant::now()))
+    }
+
+    /// Returns the same for a line of any age, and learns nothing from it.
+    pub(crate) fn provokes(&self, line: &str) -> bool {
+        self.with(|state| state.provoked.includes(line))
     }
 
     /// Returns whether a probe may have written to the service's logs within a period.
     pub(crate) fn has_sent_within(&self, period: Duration) -> bool {
-        self.with(|state| state.sent_at.is_some_and(|at| at.elapsed() < period))
+        self.with(|state| {
+            state
+                .provoked
+                .sent_at
+                .is_some_and(|at| at.elapsed() < period)
+        })
     }
 
     /// Returns what the service's settings and programs say about its role.

@@ -209,7 +209,7 @@ impl Watch {
     fn read_clients(&mut self) {
         let probes = self.sockets.count_own_connections();
         let lines = lock(&self.service.lines).replace(String::new());
-        let news = self
+        let mut news = self
             .reader
             .read(&lines.unwrap_or_default(), probes, self.is_worker);
         let is_probed = self.service.prober.has_sent_within(PROBE_LAG);
@@ -238,6 +238,8 @@ impl Watch {
         if !connections.is_empty() {
             self.take(Input::Connections(connections));
         }
+        news.errors
+            .retain(|line| !self.service.prober.has_provoked(line));
         if !news.errors.is_empty() && !is_provoked {
             self.take(Input::Errors(news.errors));
         }

@@ -1,44 +1,61 @@
-//! Recognizes the errors that a service logs because it has refused a probe, such as for a front page
-//! that it does not have. They come right after that probe, and at no other time.
+//! Recognizes the errors that a service logs because of a probe, such as for a front page that it does
+//! not have. They came with the first probe, while the service worked, and never come without one.
 
-use std::collections::BTreeSet;
+use super::protocols::Address;
+use hale_model::template::wording;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// What a probe provokes may reach the logs and the closed connections this much later.
 pub(crate) const PROBE_LAG: Duration = Duration::from_secs(5);
-const MAX_WORDINGS: usize = 16;
+/// The first visit to an address may try several protocols and names.
+const MAX_VISIT: Duration = Duration::from_secs(20);
+const MAX_WORDINGS: usize = 32;
+const MAX_ADDRESSES: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Provoked {
-    /// When a probe was last refused, and whether it was the first at a service without a fault.
-    refusal: Option<(Instant, bool)>,
+    /// When a request was last sent or ended.
+    pub(super) sent_at: Option<Instant>,
+    /// The same for the first visit to an address of a service without a fault.
+    first_sent_at: Option<Instant>,
+    /// When each address had its first request.
+    visited_at: BTreeMap<Address, Instant>,
     wordings: BTreeSet<String>,
 }
 
 impl Provoked {
-    pub(super) fn note_refusal(&mut self, now: Instant, is_first: bool) {
-        let is_learning = self.recent_refusal(now) == Some(true);
-        self.refusal = Some((now, is_first || is_learning));
-    }
-
-    fn recent_refusal(&self, now: Instant) -> Option<bool> {
-        let recent = self
-            .refusal
-            .filter(|(at, _)| now.duration_since(*at) < PROBE_LAG);
-        recent.map(|(_, is_first)| is_first)
-    }
-
-    /// Takes the wording of an error, and returns whether a probe has provoked it.
-    pub(super) fn take(&mut self, wording: &str, now: Instant) -> bool {
-        match self.recent_refusal(now) {
-            None => _ = self.wordings.remove(wording),
-            // Later probes are sent because of a change or a doubt, whose errors must not be taken for theirs.
-            Some(true) if self.wordings.len() < MAX_WORDINGS => {
-                _ = self.wordings.insert(wording.into())
-            }
-            Some(_) => {}
+    /// Notes that a request begins or has ended.
+    pub(super) fn note_request(&mut self, address: &Address, works: bool, now: Instant) {
+        self.sent_at = Some(now);
+        if self.visited_at.len() < MAX_ADDRESSES {
+            self.visited_at.entry(address.clone()).or_insert(now);
         }
-        self.wordings.contains(wording)
+
+        let visited_at = self.visited_at.get(address);
+        if works && visited_at.is_some_and(|at| now.duration_since(*at) < MAX_VISIT) {
+            self.first_sent_at = Some(now);
+        }
+    }
+
+    /// Takes an error that has just been logged, and returns whether a probe has provoked it.
+    pub(super) fn take(&mut self, line: &str, now: Instant) -> bool {
+        let is_recent =
+            |at: Option<Instant>| at.is_some_and(|at| now.duration_since(at) < PROBE_LAG);
+
+        // Later probes are sent because of a change or a doubt, whose errors must not be taken for theirs.
+        if is_recent(self.first_sent_at) && self.wordings.len() < MAX_WORDINGS {
+            self.wordings
+                .extend(Some(wording(line)).filter(|words| !words.is_empty()));
+        } else if !is_recent(self.sent_at) && !self.wordings.is_empty() {
+            self.wordings.remove(&wording(line));
+        }
+        self.includes(line)
+    }
+
+    /// Returns whether only probes have caused lines like this one.
+    pub(super) fn includes(&self, line: &str) -> bool {
+        !self.wordings.is_empty() && self.wordings.contains(&wording(line))
     }
 }
 
@@ -50,12 +67,17 @@ mod tests {
     fn only_an_error_that_never_comes_without_the_probe_is_provoked() {
         let (mut provoked, start) = (Provoked::default(), Instant::now());
         let at = |second| start + Duration::from_secs(second);
-        provoked.note_refusal(at(0), true);
-        assert!(provoked.take("no index", at(1)) && provoked.take("slow query", at(2)));
+        let address = |port| Address::Tcp(([127, 0, 0, 1], port).into());
+        provoked.note_request(&address(80), true, at(0));
+        assert!(
+            provoked.take("no index for 10.0.0.1", at(1)) && provoked.take("slow query", at(2))
+        );
         assert!(!provoked.take("slow query", at(30)));
+        assert!(provoked.includes("no index for 10.0.0.7") && !provoked.includes("slow query"));
 
-        provoked.note_refusal(at(600), false);
-        assert!(provoked.take("no index", at(601)));
+        provoked.note_request(&address(80), true, at(600));
+        provoked.note_request(&address(81), false, at(600));
+        assert!(provoked.take("no index for 10.0.0.1", at(601)));
         assert!(!provoked.take("slow query", at(601)) && !provoked.take("no database", at(601)));
     }
 }

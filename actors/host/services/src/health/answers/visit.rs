@@ -38,9 +38,18 @@ impl Visit {
         self.record(|record| record.is_site)
     }
 
+    /// Notes that a request begins or has ended.
+    fn note_request(&self) {
+        let works = !self.prober.feed.report().is_amiss();
+        self.prober.with(|state| {
+            state
+                .provoked
+                .note_request(&self.address, works, Instant::now())
+        });
+    }
+
     fn exchange(&self, question: Question, usual: Option<Answer>) -> Exchange {
-        self.prober
-            .with(|state| state.sent_at = Some(Instant::now()));
+        self.note_request();
 
         // A site's check may learn before the service's other addresses are known.
         let context = match self.is_site() {
@@ -97,9 +106,9 @@ impl Visit {
             first.name.clone_from(name);
         }
 
-        let found = protocols::identify(&self.exchange(first, None))
-            .await
-            .ok()?;
+        let found = protocols::identify(&self.exchange(first, None)).await;
+        self.note_request();
+        let found = found.ok()?;
         if found.is_none() {
             self.record(|record| record.knowledge = Knowledge::Foreign);
         }
@@ -202,13 +211,7 @@ impl Visit {
 
         let is_in_fault = self.prober.feed.report().fault().is_some();
         let now = Instant::now();
-        let is_first = self.record(|record| record.asked_at.is_none());
-        self.prober.with(|state| {
-            state.sent_at = Some(now);
-            if is_refused {
-                state.provoked.note_refusal(now, is_first && !is_in_fault);
-            }
-        });
+        self.note_request();
         self.record(|record| {
             (record.asked_at, record.is_stale) = (Some(now), false);
             match judged {

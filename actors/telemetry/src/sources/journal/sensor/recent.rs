@@ -7,6 +7,7 @@ use hale_host::journal::Query;
 use hale_host::{Runner, systemd};
 use hale_model::log_meaning::is_os_error;
 use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};
+use hale_services::Monitoring;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -48,7 +49,12 @@ impl Journal {
     }
 
     /// Returns the latest error lines of each service that the events report as failing.
-    pub(crate) async fn explain(&mut self, reported: &[Event], at: Timestamp) -> Vec<Event> {
+    pub(crate) async fn explain(
+        &mut self,
+        reported: &[Event],
+        monitoring: &Monitoring,
+        at: Timestamp,
+    ) -> Vec<Event> {
         let mut running = JoinSet::new();
         for (service, (unit, exited_with_error)) in self.due(reported) {
             // systemd's own messages about the unit are already known.
@@ -70,6 +76,7 @@ impl Journal {
             match done {
                 Ok((service, unit, exited_with_error, Ok(messages))) => {
                     let mut text: Vec<&str> = messages.lines().collect();
+                    text.retain(|line| !monitoring.provokes(service.as_str(), line));
                     text.reverse();
                     let text = text.join("\n");
                     let mut errors = errors(&text);
