@@ -20,12 +20,12 @@ pub use waker::Waker;
 
 use crate::limits::Drops;
 use crate::sources::syslog::Router;
-use hale_model::{Event, Sample, ServiceName, SourceStatus, Timestamp};
-use hale_monitor::{Failure, FailureKind, Observation, Source};
-use hale_services::Lines;
+use hale_model::{Event, EventKind, Sample, ServiceName, SourceStatus, Timestamp};
+use hale_monitor::{Failure, FailureKind, Input, Observation, Source, Standing};
+use hale_services::{Lines, Monitoring};
 use serde_json::Value;
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// High CPU use is normal during work. It is anomalous only after this many seconds.
@@ -70,8 +70,26 @@ impl Found {
         self.observations.push((service.clone(), observation));
     }
 
+    /// Gives the observations to the monitors, which decide what opens an incident: an event that calls an
+    /// observed service down stays only if its monitor has confirmed that.
+    pub(crate) fn submit(&mut self, monitoring: &Monitoring, began_at: Timestamp) {
+        self.observe_databases();
+        let mut is_confirmed = BTreeMap::new();
+        for (service, mut observation) in std::mem::take(&mut self.observations) {
+            observation.began_at = Some(began_at);
+            let standing = monitoring.take(service.as_str(), Input::Observed(observation));
+            self.is_unconfirmed |= standing == Standing::Suspected;
+            *is_confirmed.entry(service).or_default() |= standing == Standing::Confirmed;
+        }
+
+        self.events.retain(|event| {
+            let judged = event.service.as_ref().and_then(|own| is_confirmed.get(own));
+            !calls_service_down(event.kind) || judged != Some(&false)
+        });
+    }
+
     /// Adds the observations that the samples of database sensors amount to.
-    pub(crate) fn observe_databases(&mut self) {
+    fn observe_databases(&mut self) {
         let is_up =
             |sample: &&Sample| matches!(sample.series.metric.as_str(), "database.up" | "redis.up");
         for sample in Vec::from_iter(self.samples.iter().filter(is_up).cloned()) {
@@ -81,6 +99,14 @@ impl Found {
             }
         }
     }
+}
+
+fn calls_service_down(kind: EventKind) -> bool {
+    use EventKind::{ContainerFailed, DatabaseUnavailable, UnitDown, UnitFailed, UnitSuspended};
+    matches!(
+        kind,
+        UnitFailed | UnitDown | UnitSuspended | ContainerFailed | DatabaseUnavailable
+    )
 }
 
 /// What is known of a source before an extra collection cycle reads it.

@@ -2,8 +2,8 @@
 
 use crate::facts::unit::Unit;
 use crate::facts::{Facts, health, snapshots};
-use hale_host::ReadError;
 use hale_host::manager::{Managed, State};
+use hale_host::{ReadError, proc};
 use hale_model::diagnosis::Verdict;
 use hale_model::{Timestamp, redact};
 use hale_monitor::{Failure, FailureKind, Observation, Report, Source};
@@ -38,6 +38,11 @@ async fn read(facts: &Facts, since: Timestamp) -> Result<Verdict, ReadError> {
         runtime = absence.or(runtime).filter(|_| !has_successor);
     }
 
+    // A suspended process keeps its port, and the kernel accepts connections for it.
+    if runtime.is_none() && is_suspended(facts).await? {
+        runtime = Some((Source::Suspended, "a signal has suspended it".into()));
+    }
+
     let report = examine(facts, runtime).await?;
     let is_repeated = report
         .fault()
@@ -56,6 +61,17 @@ async fn read(facts: &Facts, since: Timestamp) -> Result<Verdict, ReadError> {
         return Ok(Verdict::Removed(why));
     }
     Ok(verdict)
+}
+
+/// Returns whether all processes of a service are suspended, or the main one of its unit.
+async fn is_suspended(facts: &Facts) -> Result<bool, ReadError> {
+    let main = facts
+        .unit()
+        .await?
+        .and_then(|unit| i32::try_from(unit.main_pid).ok());
+    let is_main_suspended =
+        main.is_some_and(|pid| pid > 0 && proc::of(pid).stat().is_ok_and(|own| own.is_suspended()));
+    Ok(is_main_suspended || facts.service().await?.is_some_and(|own| own.is_suspended))
 }
 
 /// Returns the monitor's report, given what the runtime has just said.

@@ -116,7 +116,7 @@ impl Judge<'_> {
         let (source, subject) = key;
         let is_repeated = self.is_examination
             && !source.is_provokable()
-            && (source.is_probe() || source.is_check());
+            && (source.is_probe() || source.is_check() || *source == Source::Suspended);
 
         // A proxy's status 503 is how maintenance is announced.
         let may_be_maintenance =

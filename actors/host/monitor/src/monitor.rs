@@ -305,7 +305,7 @@ impl Monitor {
             .end_all(|(source, subject), series| match (source, subject) {
                 // What a worker logged before its start does not come from that.
                 (Source::NewError, _) => !is_workers_norm || now.since(series.since) < MOMENT,
-                (Source::Start | Source::Deadlock | Source::Listener, _)
+                (Source::Start | Source::Deadlock | Source::Listener | Source::Suspended, _)
                 | (_, Subject::Route(..)) => true,
                 _ => false,
             });

@@ -44,6 +44,7 @@ pub enum Source {
     Warning,
     Scrape,
     Alert,
+    Suspended,
 }
 
 /// What must agree before a series of bad observations counts.
@@ -79,7 +80,7 @@ impl Source {
         let (none, never) = (Duration::ZERO, Duration::MAX);
         let (count, duration, needs, max_gap, may_be_meant) = match self {
             Self::Runtime | Self::Stopped | Self::Transition => (1, none, Nothing, never, false),
-            Self::Url | Self::Check => (2, none, Nothing, never, false),
+            Self::Url | Self::Check | Self::Suspended => (2, none, Nothing, never, false),
             Self::Sensor | Self::Start => (1, none, Nothing, never, false),
             Self::Awaited | Self::Warning => (1, none, Impossible, never, false),
             Self::Scrape => (2, none, Nothing, never, false),
@@ -158,11 +159,12 @@ mod tests {
     use super::*;
     use hale_model::human::span;
 
-    const DESCRIPTIONS: [(Source, &str); 21] = [
+    const DESCRIPTIONS: [(Source, &str); 22] = [
         (
             Source::Runtime,
             "It has exited, loops or has failed to start.",
         ),
+        (Source::Suspended, "A signal has suspended it."),
         (Source::Url, "Your URL fails."),
         (
             Source::Sensor,

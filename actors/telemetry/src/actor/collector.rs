@@ -356,11 +356,10 @@ impl Collector {
                 .service
                 .as_ref()
                 .filter(|_| event.kind == EventKind::Log);
-            !service
-                .is_some_and(|name| self.monitoring.has_provoked(name.as_str(), &event.template))
+            !service.is_some_and(|name| self.monitoring.has_provoked(name.as_str(), &event.message))
         });
         self.duplicates.remove_followed(events, at);
-        let mut queried = self.journal.explain(events, at).await;
+        let mut queried = self.journal.explain(events, &self.monitoring, at).await;
         self.duplicates.remove_queried(&mut queried);
         events.extend(queried);
     }
@@ -373,6 +372,7 @@ impl Collector {
         at: Timestamp,
     ) -> BTreeSet<usize> {
         let mut started = BTreeSet::new();
+        let recheck_at = self.monitoring.recheck_wanted_at(None);
         for (i, slot) in self.slots.iter_mut().enumerate() {
             if slot.reading.is_some() && quick {
                 continue;
@@ -384,6 +384,7 @@ impl Collector {
                     .or_default() += 1;
                 continue;
             }
+            slot.is_unconfirmed |= slot.is_failing && recheck_at >= Some(slot.began_at);
             let hint = slot.hint(followed.is_some());
             let has = |series: &&Arc<BTreeSet<_>>| {
                 slot.samples.iter().any(|s| series.contains(&s.series))

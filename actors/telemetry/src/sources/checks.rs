@@ -30,7 +30,7 @@ impl Source for Definition {
         let checks = config.checks.clone();
         let settings = (!checks.is_empty()).then_some((checks, config.interval.0));
         Spec::each(settings, |(checks, interval), context| async move {
-            Ok(sensor::Checks::new(&checks, interval, context.monitoring))
+            Ok(sensor::Checks::new(&checks, interval, &context.monitoring))
         })
     }
 

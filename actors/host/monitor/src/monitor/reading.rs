@@ -22,7 +22,7 @@ impl Monitor {
     pub fn examine(&self, now: Timestamp, fresh: Vec<Observation>) -> Report {
         let mut evidence = self.evidence.clone();
         evidence.expire(now);
-        evidence.end_all(|(source, _), _| *source < Source::Sensor);
+        evidence.end_all(|(source, _), _| *source < Source::Sensor || *source == Source::Suspended);
         for observation in fresh {
             if let Seen::Bad(failure) = observation.result {
                 let key = (observation.source, Subject::Named(observation.subject));

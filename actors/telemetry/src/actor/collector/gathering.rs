@@ -6,7 +6,6 @@ use crate::limits::Drops;
 use crate::sensors::{Found, lock, now};
 use crate::{snapshot, traces};
 use hale_model::{Batch, Event, EventKind, Sample, SourceStatus, Timestamp};
-use hale_monitor::Input;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -36,7 +35,7 @@ impl Collector {
         done: Result<(Id, Found), tokio::task::JoinError>,
         into: &mut Gathered,
     ) -> Option<usize> {
-        let (id, found) = match done {
+        let (id, mut found) = match done {
             Ok((id, found)) => (id, Some(found)),
             // A reload removed the sensor.
             Err(e) if e.is_cancelled() => return None,
@@ -49,6 +48,9 @@ impl Collector {
         let i = self.slots.iter().position(is_reader)?;
         let slot = self.slots.get_mut(i)?;
         slot.reading = None;
+        if let Some(found) = &mut found {
+            found.submit(&self.monitoring, slot.began_at);
+        }
         slot.is_unconfirmed = found.as_ref().is_some_and(|found| found.is_unconfirmed);
         into.is_regular |= !slot.is_extra;
         if let Some(waker) = slot.waker.as_ref().filter(|_| !slot.is_extra)
@@ -74,12 +76,6 @@ impl Collector {
         }
 
         if let Some(mut found) = found {
-            found.observe_databases();
-            for (service, mut observation) in found.observations {
-                observation.began_at = Some(slot.began_at);
-                self.monitoring
-                    .take(service.as_str(), Input::Observed(observation));
-            }
             self.monitoring.take_lines(found.lines);
 
             // Jobs wait for the next batch, because an extra cycle may not deliver one.

@@ -10,7 +10,7 @@ use crate::sensors::{Found, Sensor, attributed, event};
 use hale_host::{Optional, ReadError, boot, path, reading, time};
 use hale_model::human::span;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, SourceStatus, Timestamp};
-use hale_monitor::{Failure, FailureKind, Monitor, Observation, Source};
+use hale_monitor::{Failure, FailureKind, Input, Monitor, Observation, Source, Standing};
 use hale_services::Monitoring;
 use std::any::Any;
 use std::time::{Duration, Instant};
@@ -26,7 +26,6 @@ const FAILURE_THRESHOLD: u32 = 2;
 #[derive(Debug)]
 pub(crate) struct Checks {
     all: Vec<Check>,
-    monitoring: Monitoring,
 }
 
 #[derive(Debug, Clone)]
@@ -39,11 +38,16 @@ struct Check {
     schedule: Schedule,
     pulse: Pulse,
     added_at: Timestamp,
+    monitoring: Monitoring,
 }
 
 impl Checks {
     /// Creates the sensor for the given collection interval.
-    pub(crate) fn new(configs: &[CheckConfig], interval: Duration, monitoring: Monitoring) -> Self {
+    pub(crate) fn new(
+        configs: &[CheckConfig],
+        interval: Duration,
+        monitoring: &Monitoring,
+    ) -> Self {
         let usual = interval.clamp(MIN_DEFAULT_INTERVAL, MAX_DEFAULT_INTERVAL);
         let check = |config: &CheckConfig| Check {
             config: config.clone(),
@@ -52,9 +56,10 @@ impl Checks {
             schedule: Schedule::new(config.interval.map_or(usual, |own| own.0)),
             pulse: Pulse::Unknown,
             added_at: time::now(),
+            monitoring: monitoring.clone(),
         };
         let all = configs.iter().map(check).collect();
-        Self { all, monitoring }
+        Self { all }
     }
 }
 
@@ -63,13 +68,11 @@ impl Sensor for Checks {
     async fn read(&mut self, at: Timestamp) -> Found {
         let (mut running, mut found) = (JoinSet::new(), Found::default());
         for (i, check) in self.all.iter_mut().enumerate() {
-            let wanted_at = self
+            let wanted_at = check
                 .monitoring
                 .recheck_wanted_at(check.config.service.as_ref());
             if let Some(max_age) = check.config.max_age() {
-                check
-                    .read_heartbeat(at, max_age, &self.monitoring, &mut found)
-                    .await;
+                check.read_heartbeat(at, max_age, &mut found).await;
             } else if check.schedule.is_due(at, wanted_at) {
                 let config = check.config.clone();
                 running.spawn(async move {
@@ -145,21 +148,15 @@ impl Check {
             State::Warning => Source::Warning,
             _ => Source::Sensor,
         };
-        self.take(source, Some(outcome), found);
+        self.take(at, source, Some(outcome), found);
     }
 
-    async fn read_heartbeat(
-        &mut self,
-        now: Timestamp,
-        max_age: Duration,
-        monitoring: &Monitoring,
-        found: &mut Found,
-    ) {
-        let beat_at = match self.latest_beat(monitoring).await {
+    async fn read_heartbeat(&mut self, now: Timestamp, max_age: Duration, found: &mut Found) {
+        let beat_at = match self.latest_beat().await {
             Ok(beat_at) => beat_at,
             Err(why) => {
                 let outcome = Outcome::new(State::Unknown, "silent", why.to_string());
-                return self.take(Source::Sensor, Some(outcome), found);
+                return self.take(now, Source::Sensor, Some(outcome), found);
             }
         };
         let service = self.config.service.as_ref();
@@ -168,7 +165,7 @@ impl Check {
             beat_at,
             expected_from: beat_at.map_or(self.added_at, |_| now.minus(boot::age())),
             started_at: service
-                .and_then(|name| monitoring.read(name.as_str(), Monitor::started_at)),
+                .and_then(|name| self.monitoring.read(name.as_str(), Monitor::started_at)),
         };
         self.pulse = self.pulse.next(max_age, times);
 
@@ -188,19 +185,20 @@ impl Check {
         );
         match self.pulse {
             Pulse::Regular => self.take(
+                now,
                 Source::Sensor,
                 Some(Outcome::new(State::Ok, "", String::new())),
                 found,
             ),
-            Pulse::Unknown => self.take(Source::Sensor, None, found),
-            Pulse::Late(_) => self.take(Source::Sensor, Some(late), found),
-            Pulse::Awaited(_) => self.take(Source::Awaited, Some(late), found),
+            Pulse::Unknown => self.take(now, Source::Sensor, None, found),
+            Pulse::Late(_) => self.take(now, Source::Sensor, Some(late), found),
+            Pulse::Awaited(_) => self.take(now, Source::Awaited, Some(late), found),
         }
     }
 
-    async fn latest_beat(&self, monitoring: &Monitoring) -> Result<Option<Timestamp>, ReadError> {
+    async fn latest_beat(&self) -> Result<Option<Timestamp>, ReadError> {
         let file = self.config.file.clone();
-        let Some(file) = file.or_else(|| monitoring.pings.file(&self.config.name)) else {
+        let Some(file) = file.or_else(|| self.monitoring.pings.file(&self.config.name)) else {
             return Ok(None);
         };
         let read = move || {
@@ -213,7 +211,7 @@ impl Check {
     }
 
     /// Takes a result, or the lack of one, and passes it to the service's monitor.
-    fn take(&mut self, source: Source, outcome: Option<Outcome>, found: &mut Found) {
+    fn take(&mut self, at: Timestamp, source: Source, outcome: Option<Outcome>, found: &mut Found) {
         let (name, state) = (
             &self.config.name,
             outcome.as_ref().map_or(State::Unknown, |own| own.state),
@@ -226,7 +224,7 @@ impl Check {
             Some(own) if own.cause == "timeout" => FailureKind::Timeout,
             _ => FailureKind::Other,
         };
-        let observation = match state {
+        let mut observation = match state {
             State::Unknown => Observation::unknown(source, name),
             State::Ok => Observation::new(source, name, None),
             State::Warning | State::Critical => Observation {
@@ -234,19 +232,26 @@ impl Check {
                 ..Observation::new(source, name, Some(Failure::new(kind, why)))
             },
         };
-        found.observations.extend(
-            self.config
-                .service
-                .clone()
-                .map(|service| (service, observation)),
-        );
+        observation.began_at = Some(at);
+        let service = self.config.service.as_ref();
+        let standing = service.map(|own| {
+            self.monitoring
+                .take(own.as_str(), Input::Observed(observation))
+        });
 
         let unknown = outcome.as_ref().filter(|_| state == State::Unknown);
         self.status
             .set(unknown.map(|own| format!("its result is unknown: {}", own.line)));
         let has_failed = matches!(state, State::Warning | State::Critical);
-        let counts = self.config.every.is_some() || self.schedule.counts();
-        self.failure = outcome.filter(|_| has_failed && counts);
+
+        // Only its monitor calls a service down. A failure that has counted lasts until a run passes.
+        let counts = match standing.filter(|_| source == Source::Sensor) {
+            Some(standing) => standing == Standing::Confirmed,
+            None => self.config.every.is_some() || self.schedule.counts(),
+        };
+        if counts || !has_failed {
+            self.failure = outcome.filter(|_| has_failed);
+        }
         if state == State::Ok {
             self.push_state(0.0, found);
         }
@@ -304,7 +309,7 @@ mod tests {
 
     fn checks(configs: Value) -> Checks {
         let configs: Vec<CheckConfig> = serde_json::from_value(configs).unwrap();
-        Checks::new(&configs, Duration::from_secs(1), Monitoring::default())
+        Checks::new(&configs, Duration::from_secs(1), &Monitoring::default())
     }
 
     async fn read_at(checks: &mut Checks, second: u64) -> Found {

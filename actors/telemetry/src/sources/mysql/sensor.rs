@@ -6,6 +6,7 @@ use crate::sensors::status::Status;
 use crate::sensors::{Found, Sensor, attributed, event};
 use hale_host::clients::mysql;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
+use hale_monitor::{Failure, FailureKind, Observation, Seen, Source};
 use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -168,7 +169,26 @@ impl Mysql {
         let warning =
             warning.map(|(_, why)| format!("warning: replication is not monitored: {why}"));
         self.status.warn(warning.as_deref());
-        self.report(at, server, &batch.results[1..])
+        let mut found = self.report(at, server, &batch.results[1..]);
+        self.observe(Seen::Good, &mut found);
+        found
+    }
+
+    /// Returns whether a failed query shows an outage. Otherwise the state of the server's unit does.
+    fn is_probe(&self) -> bool {
+        !self.config.is_found || self.config.is_probe
+    }
+
+    /// Tells the service's monitor the result of a poll.
+    fn observe(&self, result: Seen, found: &mut Found) {
+        let observation = Observation {
+            result,
+            ..Observation::unknown(Source::Sensor, format!("mysql {}", self.origin))
+        };
+        let service = self.config.service.clone().filter(|_| self.is_probe());
+        found
+            .observations
+            .extend(service.map(|own| (own, observation)));
     }
 
     /// Converts the server's row and the results of both forms of the replica's status.
@@ -258,10 +278,16 @@ impl Mysql {
         } else {
             None
         };
-        let is_probe = !config.is_found || config.is_probe;
         let mut found = Found::default();
-        if remedy.is_none() && is_probe || why.contains("ERROR 1040") {
+        if remedy.is_none() && self.is_probe() || why.contains("ERROR 1040") {
             found.events.push(self.outage(at, why, is_denied));
+            let failure = Failure::new(FailureKind::Other, "its database sensor fails");
+            self.observe(Seen::Bad(failure), &mut found);
+
+            // The next read may be the one that verifies a fix.
+            self.due = Instant::now();
+        } else {
+            self.observe(Seen::Unknown, &mut found);
         }
         let cause = remedy.map_or(why.to_owned(), |remedy| format!("{why}; {remedy}"));
         self.status.set(Some(cause));

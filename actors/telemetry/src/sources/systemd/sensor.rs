@@ -15,6 +15,7 @@ use hale_model::error::with_causes;
 use hale_model::{
     Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp,
 };
+use hale_monitor::Source;
 use history::History;
 use open_files::OpenFiles;
 use readings::Readings;
@@ -48,8 +49,8 @@ pub(crate) struct Units {
     poll_interval: Duration,
     due: Instant,
     is_unreachable: bool,
-    /// The units whose main process was suspended at the last poll.
-    suspended: BTreeSet<String>,
+    /// Whether a main process was suspended at the last poll.
+    has_suspended: bool,
     histories: BTreeMap<String, History>,
     readings: Readings,
     polls: u32,
@@ -79,7 +80,7 @@ impl Units {
                 .mul_f64(0.9),
             due: Instant::now(),
             is_unreachable: false,
-            suspended: BTreeSet::new(),
+            has_suspended: false,
             histories: BTreeMap::new(),
             readings: Readings::default(),
             polls: 0,
@@ -155,25 +156,25 @@ impl Units {
         self.services.iter().find(matches).map(|s| &s.name)
     }
 
-    /// Reports units that were suspended by a signal at 2 consecutive polls. A suspended process
-    /// keeps its port and the kernel accepts connections for it, so a TCP check does not fail.
-    fn report_suspended(&mut self, at: Timestamp, suspended: BTreeSet<String>) -> Vec<Event> {
-        let before = std::mem::replace(&mut self.suspended, suspended);
-        let still = self.suspended.intersection(&before);
-        let reported = still.filter_map(|unit| {
-            let message = format!("systemd unit {unit} hangs: its process is stopped by a signal");
-            let (kind, level) = (EventKind::UnitSuspended, Level::Critical);
-            let event = event(
-                at,
-                kind,
-                Some(self.service_of(unit)?),
-                level,
-                &message,
-                unit,
-            );
-            Some(event.with("unit", unit.as_str()))
-        });
-        reported.collect()
+    /// Reports the units that a signal has suspended. Such a process keeps its port and the kernel
+    /// accepts connections for it, so a TCP check does not fail.
+    fn report_suspended(&self, at: Timestamp, suspended: &BTreeSet<&str>, found: &mut Found) {
+        for config in &self.services {
+            let (service, Some(unit)) = (&config.name, config.unit.as_deref()) else {
+                continue;
+            };
+            let why = suspended
+                .contains(unit)
+                .then(|| "a signal has suspended it".to_owned());
+            if why.is_some() {
+                let message =
+                    format!("systemd unit {unit} hangs: its process is stopped by a signal");
+                let (kind, level) = (EventKind::UnitSuspended, Level::Critical);
+                let event = event(at, kind, Some(service), level, &message, unit);
+                found.events.push(event.with("unit", unit));
+            }
+            found.observe(service, Source::Suspended, "its process", why);
+        }
     }
 
     /// Reports open-file usage. A service that leaks descriptors works until it reaches its limit.
@@ -219,6 +220,7 @@ impl Units {
         };
         let is_inactive = |id: &String| units.iter().any(|u| u.id == *id && u.active != "active");
         let state_of = |id: &String| Some(units.iter().find(|u| u.id == *id)?.active.as_str());
+        let mut states = BTreeMap::new();
         for mut unit in units.iter().cloned() {
             // A socket fails with its service, and a service that runs keeps its own copy open.
             let service_state = unit.activates.as_ref().and_then(state_of);
@@ -255,10 +257,18 @@ impl Units {
             if let Some(service) = service {
                 found.samples.extend(unit.samples(service));
             }
-            if let Some(service) = service.filter(|_| self.is_monitored(&unit.id)) {
-                unit.observe(service, &mut found);
-            }
             let is_failed = failed.contains(&unit.id) || unit.down.is_some();
+
+            // A service has one state, which is that of its unit unless what starts it has failed.
+            match service {
+                Some(service) if is_failed => _ = states.insert(service.clone(), unit.fault()),
+                Some(service) if self.is_monitored(&unit.id) => {
+                    states
+                        .entry(service.clone())
+                        .or_insert_with(|| unit.without_fault());
+                }
+                _ => {}
+            }
             if is_failed && !found.events.iter().any(|e| e.origin == unit.id) {
                 let output = self.outputs.get(&unit.id).cloned().flatten();
                 found.events.push(
@@ -266,6 +276,10 @@ impl Units {
                         .with("output", output),
                 );
             }
+        }
+
+        for (service, (source, why)) in states {
+            found.observe(&service, source, "its unit", why);
         }
         found
     }
@@ -295,9 +309,9 @@ impl Sensor for Units {
                     monitored.flat_map(|u| u.triggers.iter().map(|t| (t.clone(), u.id.clone())));
                 self.triggers = triggers.collect();
                 let suspended = units.iter().filter(|u| is_suspended(u.main_pid));
-                let suspended: BTreeSet<_> = suspended.map(|u| u.id.clone()).collect();
-                found.is_unconfirmed = !suspended.is_subset(&self.suspended);
-                found.events.extend(self.report_suspended(at, suspended));
+                let suspended = BTreeSet::from_iter(suspended.map(|u| u.id.as_str()));
+                self.report_suspended(at, &suspended, &mut found);
+                self.has_suspended = !suspended.is_empty();
                 self.main_pids = units.iter().map(|u| u.main_pid).collect();
                 self.polls = self.polls.wrapping_add(is_due.into());
                 if was_idle || is_due && self.polls.is_multiple_of(OPEN_FILES_POLLS) {
@@ -323,7 +337,7 @@ impl Sensor for Units {
     /// Polls systemd between 2 regular cycles, unless nothing can have changed.
     async fn read_quick(&mut self, at: Timestamp, hint: Hint) -> Found {
         let is_pid_suspended = |pid: &i32| is_suspended(*pid);
-        let has_paused = self.suspended.is_empty() && self.main_pids.iter().any(is_pid_suspended);
+        let has_paused = !self.has_suspended && self.main_pids.iter().any(is_pid_suspended);
         let needs_polls = self.is_unsettled || hint == Hint::Unknown;
         match hint == Hint::Changed || has_paused || needs_polls && Instant::now() >= self.due {
             true => self.read(at).await,
@@ -336,7 +350,6 @@ impl Sensor for Units {
         let Some(previous) = previous.downcast_mut::<Self>() else {
             return;
         };
-        self.suspended = std::mem::take(&mut previous.suspended);
         self.histories = std::mem::take(&mut previous.histories);
         self.readings.client = std::mem::take(&mut previous.readings.client);
         let triggers = std::mem::take(&mut previous.triggers).into_iter();

@@ -82,15 +82,27 @@ impl Unit {
         samples
     }
 
-    /// Tells the service's monitor the state.
-    pub(super) fn observe(&self, service: &ServiceName, found: &mut crate::sensors::Found) {
-        let (source, why) = match self.active.as_str() {
-            _ if self.down.is_some() => (Source::Runtime, Some("its unit is down")),
-            "failed" => (Source::Runtime, Some("its unit has failed")),
-            "inactive" => (Source::Stopped, Some("its unit is not running")),
-            _ => (Source::Runtime, None),
+    /// Returns what a unit that has failed or is down means for the service's monitor.
+    pub(super) fn fault(&self) -> (Source, Option<String>) {
+        let subject = if self.id.ends_with(".service") {
+            "its unit"
+        } else {
+            &self.id
         };
-        found.observe(service, source, "its unit", why.map(str::to_owned));
+        let state = if self.down.is_some() {
+            "is down"
+        } else {
+            "has failed"
+        };
+        (Source::Runtime, Some(format!("{subject} {state}")))
+    }
+
+    /// Returns the same for any other unit.
+    pub(super) fn without_fault(&self) -> (Source, Option<String>) {
+        match self.active.as_str() {
+            "inactive" => (Source::Stopped, Some("its unit is not running".into())),
+            _ => (Source::Runtime, None),
+        }
     }
 
     /// Returns the event for a unit that has failed or is down.

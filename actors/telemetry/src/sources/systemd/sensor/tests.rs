@@ -1,6 +1,8 @@
 use super::*;
 use hale_host::Properties;
 use hale_host::systemd::parse_unit_names;
+use hale_model::diagnosis::Verdict;
+use hale_services::Monitoring;
 
 fn parse(text: &str) -> Vec<Unit> {
     state::parse(&Properties::parse_all(text))
@@ -278,13 +280,48 @@ fn a_restart_loop_is_reported_as_a_failure() {
 
 #[test]
 fn a_process_suspended_for_two_polls_is_reported() {
-    let mut units = monitored();
-    let stopped = || BTreeSet::from(["db.service".to_owned(), "cron.service".to_owned()]);
-    let mut reported = |s| units.report_suspended(Timestamp::from_secs(1), s).len();
-    assert_eq!(reported(stopped()), 0);
-    assert_eq!(reported(stopped()), 1, "only monitored units are reported");
-    assert_eq!(reported(BTreeSet::new()), 0);
-    assert_eq!(reported(stopped()), 0);
+    let (units, monitoring) = (monitored(), Monitoring::default());
+    let reported = |suspended: &[&str]| {
+        let (at, mut found) = (hale_host::time::now(), Found::default());
+        units.report_suspended(at, &suspended.iter().copied().collect(), &mut found);
+        found.submit(&monitoring, at);
+        assert_eq!(
+            monitoring.report("db").fault().is_some(),
+            !found.events.is_empty()
+        );
+        (found.events.len(), found.is_unconfirmed)
+    };
+    let stopped = ["db.service", "cron.service"];
+    assert_eq!(reported(&stopped), (0, true));
+    assert_eq!(
+        reported(&stopped),
+        (1, false),
+        "only monitored units are reported"
+    );
+    assert_eq!(reported(&[]), (0, false));
+    assert_eq!(reported(&stopped), (0, true));
+}
+
+#[test]
+fn a_failed_trigger_is_its_services_fault_until_it_returns() {
+    let (mut units, monitoring) = (monitored(), Monitoring::default());
+    units
+        .triggers
+        .insert("db.socket".into(), "db.service".into());
+    let mut poll = |state: &str| {
+        let at = hale_host::time::now();
+        let text =
+            format!("Id=db.socket\nActiveState={state}\n\nId=db.service\nActiveState=inactive\n");
+        let failed = Vec::from_iter((state == "failed").then(|| "db.socket".to_owned()));
+        let mut found = units.report(at, &failed, &parse(&text), true);
+        found.submit(&monitoring, at);
+        (found.events.len(), monitoring.report("db").verdict(at))
+    };
+    assert_eq!(
+        poll("failed"),
+        (1, Verdict::Fails("db.socket has failed".into()))
+    );
+    assert!(matches!(poll("active"), (0, Verdict::Removed(_))));
 }
 
 #[test]
