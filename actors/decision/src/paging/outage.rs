@@ -158,6 +158,14 @@ impl Outage {
             since,
             ..Harm::new(kind, now)
         };
+
+        // What Hale infers from clients is reported as a check, and follows the team's own much later.
+        let is_inferred = symptom.key.ends_with(":clients");
+        let kind = if is_inferred {
+            SymptomKind::Requests
+        } else {
+            kind
+        };
         for (key, known) in &self.0 {
             let is_same_sensor = key.split(':').next() == symptom.key.split(':').next();
             if known.is_lasting() && known.implies(kind, since, is_same_sensor) {
@@ -182,7 +190,7 @@ impl Outage {
     }
 
     /// Records the result of a measurement. `is_failing` says whether it found a fault.
-    pub(super) fn explain(&mut self, found: Option<Explanation>, is_failing: bool) {
+    pub(super) fn explain(&mut self, now: Timestamp, found: Option<Explanation>, is_failing: bool) {
         // The person who has the page for a check may stop the service to repair it.
         let is_repair = found == Some(Explanation::Deliberate)
             && (self.0.values())
@@ -190,6 +198,12 @@ impl Outage {
         for harm in self.0.values_mut() {
             harm.is_paged |= is_repair && harm.kind == SymptomKind::Down;
             harm.is_measured = true;
+
+            // What Hale decided while the service was starting says nothing about the fault that shows now.
+            let was_starting = harm.explanation == Some(Explanation::Starting);
+            if was_starting && found.is_none() && !harm.is_paged {
+                harm.seen_at = now;
+            }
             harm.explanation = match found {
                 _ if !is_explicable(harm.kind) => None,
                 _ if is_failing && harm.is_lasting() => found,
@@ -233,6 +247,14 @@ impl Outage {
     pub(super) fn mark_paged(&mut self, now: Timestamp) {
         for harm in self.0.values_mut().filter(|harm| harm.is_present(now)) {
             harm.is_paged = true;
+        }
+    }
+
+    /// Lets a page cover what a restart of the service causes.
+    pub(super) fn cover_restart(&mut self) {
+        let has_paged = self.has_paged();
+        for harm in self.0.values_mut().filter(|harm| is_explicable(harm.kind)) {
+            harm.is_paged |= has_paged;
         }
     }
 

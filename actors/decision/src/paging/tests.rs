@@ -295,6 +295,17 @@ fn more_harm_pages_again_and_other_symptoms_of_the_outage_do_not() {
         " page:escalated!@14",
     );
     after(&[(20, PASS), (40, FAIL)], " page:escalated!@45");
+
+    // Neither the clients of a failing service nor its restart are more harm.
+    after(&[(45, Show("check:web:clients", Check, Urgency::Page))], "");
+    after(
+        &[
+            (30, Run),
+            (31, Act),
+            (33, Show("check:api", Check, Urgency::Page)),
+        ],
+        "",
+    );
 }
 
 #[test]

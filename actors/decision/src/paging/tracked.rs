@@ -247,6 +247,10 @@ impl<M: Clone> Tracked<M> {
             }
         }
         let has_appeared = self.outage.observe(now, &harm, keeps_paged);
+        if self.is_acting && self.is_running {
+            self.outage.cover_restart();
+        }
+
         // An alert has no urgency while Hale measures the same harm.
         let is_restating =
             |s: &&Symptom| s.kind == SymptomKind::Alert && s.urgency == Urgency::None;
@@ -307,7 +311,7 @@ impl<M: Clone> Tracked<M> {
             Some(Explanation::Deliberate) if has_acted => Some(Explanation::Starting),
             other => other,
         };
-        self.outage.explain(found, measurement.is_failing());
+        self.outage.explain(now, found, measurement.is_failing());
         if found > Some(Explanation::Recovering) {
             self.disturbed_at.get_or_insert(now);
         }
