@@ -207,7 +207,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
     /// Returns the best match by text that passes.
     async fn try_matches(&mut self, remedy: Remedy) -> Result<Option<Choice<'a>>, O::Error> {
         for _ in 0..MAX_MATCHES {
-            let choice = self.best_match().await?;
+            let mut choice = self.best_match().await?;
             let Some(entry) = choice.entry else {
                 break;
             };
@@ -220,6 +220,12 @@ impl<'a, O: Observer> Chooser<'a, O> {
             if !is_wanted || is_only_text || self.exclusions.contains(entry) {
                 break;
             }
+
+            // Text has suggested this repair, so its refusal does not overrule the team's check.
+            choice.is_one_of_many |= remedy == Remedy::BestMatch
+                && !entry.is_custom
+                && !entry.is_restart()
+                && self.situation.fails_a_program();
 
             let passed = self.assess(choice).await;
             if passed.is_some() {

@@ -75,6 +75,24 @@ pub async fn send(
     server: SocketAddr,
     question: Question<'_>,
 ) -> Result<(Status, Vec<IpAddr>), ReadError> {
+    let answer = exchange(server, question, decode).await?;
+    Ok(answer.unwrap_or((Status::NoResponse, vec![])))
+}
+
+/// Returns whether a server says that it asks other servers, if it responds.
+pub async fn offers_recursion(server: SocketAddr) -> Result<Option<bool>, ReadError> {
+    let read = |response: &[u8]| {
+        let header = Message::from_vec(response).ok()?.metadata;
+        (header.id == ID).then_some(header.recursion_available)
+    };
+    exchange(server, Question::ipv4("localhost"), read).await
+}
+
+async fn exchange<T>(
+    server: SocketAddr,
+    question: Question<'_>,
+    decode: impl Fn(&[u8]) -> Option<T>,
+) -> Result<Option<T>, ReadError> {
     let invalid = |_| ReadError::Malformed(format!("`{}` is not a valid DNS name", question.0));
     let message = question.encode().map_err(invalid)?;
     let failed = |e| ReadError::Unreadable(format!("failed to query {server}: {e}"));
@@ -88,10 +106,10 @@ pub async fn send(
             decode(response.get(..length)?)
         };
         if let Ok(Some(answer)) = tokio::time::timeout(ATTEMPT_TIMEOUT, exchange).await {
-            return Ok(answer);
+            return Ok(Some(answer));
         }
     }
-    Ok((Status::NoResponse, vec![]))
+    Ok(None)
 }
 
 /// Returns the outcome on a TCP connection, where each message follows its length.

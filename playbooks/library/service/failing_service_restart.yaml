@@ -1,6 +1,6 @@
 metadata:
   name: failing_service_restart
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Restart a running service that fails its clients or its check.
   description: >
     A service runs, and every client or the team's check fails. Nothing has changed, it holds no data, and what it
@@ -28,6 +28,11 @@ diagnose:
       !facts.service.is_proxy || !facts.?health.?status.hasValue() && (result.is_silent || result.stands_alone)
     timeout: 7s
     reason: It only passes on the errors of another server.
+  - name: loses_no_cache
+    type: condition
+    condition: "!facts.?dns.?is_recursive.orValue(false) || !facts.?health.?is_up.orValue(true)"
+    timeout: 7s
+    reason: It is a resolver that responds, and its cache may be all that clients have while its upstream is down.
 
 pre_execution_checks:
   - { use: stack_may_be_restarted, name: recheck }

@@ -34,6 +34,10 @@ cases:
     facts: { cause: { kind: dependency_down, restart: blocked } }
     expect: { outcome: declines, because: cause_allows_restart }
 
+  - name: keeps a resolver in which Hale finds no fault
+    facts: { dns: { is_recursive: true }, health: { check: tcp, is_up: true } }
+    expect: { outcome: declines, because: loses_no_cache }
+
   - name: keeps a proxy that passes on errors
     facts: { service: { is_proxy: true } }
     expect: { outcome: declines, because: error_is_its_own }

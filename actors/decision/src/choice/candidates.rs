@@ -13,6 +13,10 @@ use crate::text::words;
 use hale_model::cause::Kind;
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use hale_model::{EarlyStop, Finding, Route};
+use std::time::Duration;
+
+/// How long the restart after a failing check program waits for the probes of a better remedy.
+const MAX_REMEDY_WAIT: Duration = Duration::from_secs(45);
 
 /// Besides errors of the operating system, the lines that report what can block a start for a time.
 const BLOCKERS: [Meaning; 10] = [
@@ -144,12 +148,10 @@ impl<'a, O: Observer> Chooser<'a, O> {
         let mut choice = self.apply_gates(&ranking, &probed.status).await;
         choice.is_second_best = playbook.remedy != Remedy::Declared;
         if playbook.remedy != Remedy::LastResort {
-            // A check program may report a fault before the probes of its own remedy can confirm it.
             let is_guess = choice
                 .entry
-                .is_some_and(|e| e.name.as_str() == FAILING_RESTART)
-                && self.situation.is_only_reported();
-            return (!(is_guess && self.expects_other_remedy())).then_some(choice);
+                .is_some_and(|e| e.name.as_str() == FAILING_RESTART);
+            return (!(is_guess && self.awaits_programs_remedy())).then_some(choice);
         }
 
         // Nothing shows that this restart will help, so it runs alone only if nothing is at stake.
@@ -165,7 +167,21 @@ impl<'a, O: Observer> Chooser<'a, O> {
             _ => choice.decision = last_resort::offer(choice.decision, unmatched),
         }
         choice.probes.confirmed = None;
+
+        // An offer pages, so it waits too, and Hale comes back to the restart that needs no one.
+        let is_waiting = self.awaits_programs_remedy();
+        choice.probes.is_top_candidate_pending |= is_waiting;
+        choice.probes.is_refused |= is_waiting;
         Some(choice)
+    }
+
+    /// Returns whether a restart waits, because a check program may report a fault before the probes of its
+    /// own remedy can confirm it.
+    fn awaits_programs_remedy(&self) -> bool {
+        let incident = self.situation.incident;
+        self.situation.is_only_reported()
+            && incident.updated_at.since(incident.opened_at) < MAX_REMEDY_WAIT
+            && self.expects_other_remedy()
     }
 
     /// Returns whether the probes of a better playbook may yet confirm it. One that only a hint

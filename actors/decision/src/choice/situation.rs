@@ -10,6 +10,7 @@ use crate::schedule::transient::shows_failure;
 use hale_model::cause::{Kind, Restart};
 use hale_model::change::{Part, State};
 use hale_model::diagnosis::{Condition, Diagnosis};
+use hale_model::products::roles;
 use hale_model::{Event, EventKind, Incident, Level, Route, Urgency};
 
 /// What one evaluation has measured.
@@ -97,10 +98,14 @@ impl Situation<'_> {
         diagnosis.calls_for_restart().or(diagnosis.confirmed())
     }
 
-    /// Returns whether a check program fails, and Hale's own checks find no fault.
-    pub(super) fn is_only_reported(&self) -> bool {
+    pub(super) fn fails_a_program(&self) -> bool {
         let mut events = self.incident.events.iter();
         events.any(|e| e.kind == EventKind::CheckFailed)
+    }
+
+    /// Returns whether a check program fails, and Hale's own checks find no fault.
+    pub(super) fn is_only_reported(&self) -> bool {
+        self.fails_a_program()
             && !self
                 .incident
                 .events
@@ -169,9 +174,12 @@ impl Situation<'_> {
                 !self.entries.iter().any(|e| self.is_own_restart(e))
             }
             Remedy::Restart | Remedy::OwnRestart => self.is_own_restart(entry),
-            // Nor must it if only a check program shows the fault, which may then lie elsewhere.
+            // Nor must it if only a check program shows the fault, and other services run on the product.
             Remedy::Extended(own) if own.name == FAILING_RESTART && self.is_only_reported() => {
-                name == own.name && !self.entries.iter().any(|e| self.is_own_restart(e))
+                let is_system =
+                    |own: &Entry| own.services.iter().any(|one| roles::is_system_unit(one));
+                let has_say = |own: &Entry| self.is_own_restart(own) && is_system(own);
+                name == own.name && !self.entries.iter().any(has_say)
             }
             Remedy::Extended(extension) => name == extension.name,
             Remedy::LastResort => name == LAST_RESORT,

@@ -147,10 +147,10 @@ impl Guards<'_> {
             return Ok(None);
         }
 
-        // The consent for a failing service extends to what it needs, except to a data store.
+        // The consent for a failing service extends to what it needs. A data store that does not run has nothing
+        // to lose.
         let mut consent = self.consent(subject).await?;
         if !matches!(consent, Consent::Refused(_))
-            && facts.store().await?.is_none()
             && let given @ Consent::Given(_) = self.consent(&self.own()).await?
         {
             consent = given;

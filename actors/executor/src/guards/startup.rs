@@ -186,7 +186,8 @@ impl Guards<'_> {
     /// Returns the time for which an unattended run must still leave a quiet start alone. A start
     /// that fails for a measured cause has none.
     async fn time_left(&self, subject: &Subject, status: &Status) -> Reading<Duration> {
-        if !self.is_unattended() || status.unit.is_down() {
+        let is_reloading = status.unit.get("ActiveState") == "reloading";
+        if !self.is_unattended() || status.unit.is_down() || is_reloading {
             return Ok(None);
         }
 

@@ -138,6 +138,7 @@ impl Recorder {
 
         if is_held {
             self.probation = None;
+            Box::pin(self.explain_failed_boot()).await;
         } else {
             self.store.confirm_use(&self.service, now());
             if previous != phase(self) || self.has_restarted() || self.sweep().await {

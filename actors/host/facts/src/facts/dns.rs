@@ -23,6 +23,8 @@ pub struct Dns {
     pub address: String,
     /// Whether `/etc/resolv.conf` names it and all users can read that file.
     pub is_used_by_host: bool,
+    /// Whether it may ask other servers, and so have a cache. It is false only if the server says so.
+    pub is_recursive: bool,
     /// Whether it responds within 1.2 s to a query that needs no other server.
     pub responds: bool,
     /// Whether its upstream servers respond. Only unbound with `unbound-control` reports this.
@@ -71,7 +73,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Dns> {
     let used = blocking(move || address_in_use(&bound)).await?;
     let server = SocketAddr::new(used.unwrap_or(reachable(first)), PORT);
     let is_unbound = (sockets.iter().flat_map(|s| &s.processes)).any(|(name, _)| name == "unbound");
-    let (version, upstream, lookup) = tokio::join!(
+    let (recursion, version, upstream, lookup) = tokio::join!(
+        dns::offers_recursion(server),
         dns::send(server, Question::VERSION),
         upstream(is_unbound),
         lookup(server, facts.target().text("dns_probe_name")),
@@ -79,6 +82,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Dns> {
     Ok(Some(Dns {
         address: server.to_string(),
         is_used_by_host: used.is_some(),
+        is_recursive: recursion? != Some(false),
         responds: version?.0 != Status::NoResponse,
         upstream,
         lookup: lookup?,

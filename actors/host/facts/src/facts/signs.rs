@@ -25,6 +25,8 @@ use tokio::sync::{OnceCell, Semaphore};
 
 /// A reading takes milliseconds, unless a file system hangs.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a service is measured while it starts.
+const START_INTERVAL: Duration = Duration::from_secs(10);
 /// A disk with a smaller share of free space is nearly full.
 const MIN_FREE_PERCENT: u64 = 10;
 /// systemd's automatic restarts after which a short run belongs to a loop, whatever its result.
@@ -43,6 +45,8 @@ struct Inputs {
     restless_units: Vec<String>,
     /// The oldest process, if it had outlasted its start.
     pid: Option<i32>,
+    /// Whether it is starting. The time that a start may take ends without any other sign.
+    is_starting: bool,
     /// The paths whose every change counts.
     files: BTreeSet<PathBuf>,
     /// The paths to which the service may write. Only their presence, owner and mode count.
@@ -144,6 +148,7 @@ impl Inputs {
             self.files.extend(overrides);
         }
 
+        self.is_starting = cause.kind == Kind::Starting;
         if is_looping(facts, cause) {
             self.restless_units.extend(unit);
         } else {
@@ -231,6 +236,8 @@ impl Inputs {
         // The service and its dependencies.
         let report = self.checked.as_ref().map(|(all, name)| all.report(name));
         readings.add(report.map(|one| (one.is_down(), one.fault().is_some())));
+        let period = proc::uptime() as u64 / START_INTERVAL.as_secs();
+        readings.add(self.is_starting.then_some(period));
         for unit in &self.units {
             readings.add(systemd::invocation(unit));
         }

@@ -21,12 +21,15 @@ use std::time::{Duration, Instant};
 const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,NRestarts,MainPID,User,Restart,\
     RemainAfterExit,CanReload,FreezerState,Transient,NeedDaemonReload,MemoryMax,PIDFile,\
     TriggeredBy,Conflicts,ConflictedBy,Requires,Requisite,BindsTo,Wants,After,TimeoutStartUSec,\
-    InvocationID,Slice,LimitNPROCSoft";
+    InvocationID,Slice,LimitNPROCSoft,StateChangeTimestampMonotonic";
 /// `ExecMainCode` of a process that exited by itself (`CLD_EXITED` in sigaction(2)).
 const EXITED: u64 = 1;
 /// A socket starts a unit again without a pause, in which its failure could be examined. This many
 /// failures in a row therefore make a loop.
 const MIN_ACTIVATED_FAILURES: usize = 2;
+
+/// A reload that does no work after this time is stuck. systemd may wait for it for much longer.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The service's systemd unit. It is absent if the service has no `unit` or the host no systemd.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -63,7 +66,7 @@ pub struct Unit {
     pub is_active: bool,
     /// Whether it has failed and systemd does not restart it.
     pub is_failed: bool,
-    /// Whether it is starting, stopping or reloading. Waiting for an automatic restart does not count.
+    /// Whether it is starting, stopping or reloading. Waiting for an automatic restart does not count. A unit whose reload has lasted 30 s and does no work is active instead.
     pub is_changing: bool,
     /// Whether it is a one-shot service that does its work and exits.
     pub is_job: bool,
@@ -135,6 +138,12 @@ impl Unit {
     pub(crate) fn loops_behind_socket(&self) -> bool {
         let is_young = self.uptime_seconds < last_run::STARTUP_PERIOD.as_secs();
         self.is_crash_looping && is_young && !self.sockets.is_empty()
+    }
+
+    fn time_since(&self, timestamp: &str, now: Duration) -> Duration {
+        now.saturating_sub(Duration::from_micros(
+            self.shown.number(timestamp).unwrap_or(0),
+        ))
     }
 
     /// `now` is the time on the clock of systemd's monotonic timestamps.
@@ -232,7 +241,19 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
         shown = show_own(shown.id()).await?;
     }
     let now = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
-    let mut unit = Unit::of(shown, Duration::try_from(now).unwrap_or_default());
+    let now = Duration::try_from(now).unwrap_or_default();
+    let mut unit = Unit::of(shown, now);
+    if unit.active_state == "reloading"
+        && unit.time_since("StateChangeTimestampMonotonic", now) >= RELOAD_TIMEOUT
+        && Box::pin(facts.activity())
+            .await?
+            .is_some_and(|own| !own.is_working)
+    {
+        (unit.is_active, unit.is_changing) = (true, false);
+        unit.uptime_seconds = unit
+            .time_since("ActiveEnterTimestampMonotonic", now)
+            .as_secs();
+    }
     if daemon::is_lost(&unit, facts).await? {
         (unit.is_active, unit.uptime_seconds) = (false, 0);
         (unit.is_failed, unit.has_lost_daemon) = (true, true);

@@ -2,6 +2,7 @@
 //! pass its checks, but only a restart gives it what it lacks.
 
 use super::Recorder;
+use crate::facts::snapshots::read_running;
 use crate::facts::{Facts, container};
 use hale_host::time::now;
 use hale_host::{ReadError, blocking, path, proc};
@@ -12,10 +13,13 @@ use hale_snapshots::known_good::Snapshot;
 use hale_snapshots::known_good::running::Running;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// Later than this after a boot, no race explains what a service lacks.
 const BOOT_PERIOD: Duration = Duration::from_mins(15);
+/// How often a failing service is read meanwhile.
+const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// A server may open its ports one after the other, or try again.
 const MIN_AGE: Duration = Duration::from_secs(20);
 
@@ -39,7 +43,34 @@ pub(super) fn has_fixed_high_port(running: &Running, capture: &Capture) -> bool 
             .any(|address| is_named(address.port().to_string()))
 }
 
+fn uptime() -> Duration {
+    let init = proc::of(1).stat();
+    init.map_or(Duration::MAX, |init| init.elapsed())
+}
+
 impl Recorder {
+    /// Looks for the same in a service whose failing check keeps it from being read for a snapshot.
+    pub(super) async fn explain_failed_boot(&mut self) {
+        let findings = &self.report.findings;
+        let is_unexplained = findings.iter().any(|one| one.source.is_teams())
+            && findings.iter().all(|one| one.source != Source::Start);
+        if !is_unexplained || Instant::now() < self.read_at || uptime() >= BOOT_PERIOD {
+            return;
+        }
+        self.read_at = Instant::now() + READ_INTERVAL;
+
+        let facts = (self.facts)();
+        let look = async {
+            let running = Arc::new(read_running(&facts, None).await?);
+            let own = self.take_reading(&facts, running).await?;
+            self.has_started_early(&facts, &own.old, &own.running, &own.capture)
+                .await
+        };
+        if let Err(error) = Box::pin(look).await {
+            tracing::debug!(service = %self.service, %error, "failed to compare a failing service with its snapshot");
+        }
+    }
+
     /// Returns whether the service lacks something, and reports that once it has lasted.
     pub(super) async fn has_started_early(
         &self,
@@ -48,9 +79,7 @@ impl Recorder {
         running: &Running,
         capture: &Capture,
     ) -> Result<bool, ReadError> {
-        let uptime = proc::of(1)
-            .stat()
-            .map_or(Duration::MAX, |init| init.elapsed());
+        let uptime = uptime();
         let Some(main) = running.main().filter(|_| uptime < BOOT_PERIOD) else {
             return Ok(false);
         };

@@ -22,11 +22,11 @@ use std::time::Duration;
 const LIVE_TRIAL_PERIOD: Duration = Duration::from_secs(30);
 
 /// One reading of a service.
-struct Reading {
+pub(super) struct Reading {
     /// The latest snapshot, or an empty one.
-    old: Arc<Snapshot>,
-    running: Arc<Running>,
-    capture: Capture,
+    pub(super) old: Arc<Snapshot>,
+    pub(super) running: Arc<Running>,
+    pub(super) capture: Capture,
     loads: Loads,
 }
 
@@ -98,7 +98,7 @@ impl Recorder {
         Box::pin(self.commit(facts, reading, response_ms)).await
     }
 
-    async fn take_reading(
+    pub(super) async fn take_reading(
         &mut self,
         facts: &Facts,
         running: Arc<Running>,

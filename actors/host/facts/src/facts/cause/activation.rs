@@ -4,6 +4,7 @@ use super::classify::taken_port;
 use super::evidence::Evidence;
 use super::{Cause, Kind};
 use crate::facts::unit::Unit;
+use hale_host::unit::intentionally_stopped::NEVER_STARTED;
 
 /// The `Result` of a socket that systemd could not open.
 const CANNOT_LISTEN: &str = "resources";
@@ -30,7 +31,17 @@ pub(super) fn of_sockets(unit: &Unit, evidence: &Evidence) -> Option<Cause> {
 
 /// Returns the cause for a service that is missing since a reboot, in place of one that says less.
 pub(super) fn of_reboot(cause: &Cause, evidence: &Evidence) -> Option<Cause> {
-    let why = evidence.absence.as_ref()?;
+    // Discovery has yet to say whether it is missing, because something may still start it.
+    let Some(why) = evidence.absence.as_ref() else {
+        let has_not_started = match &evidence.unit {
+            Some(unit) => unit.keep_stopped_reason.as_deref() == Some(NEVER_STARTED),
+            None => !evidence.service.is_running && cause.kind == Kind::Unknown,
+        };
+        let is_awaited = evidence.has_just_booted && has_not_started;
+        return is_awaited
+            .then(|| Cause::measured(Kind::Starting).because("the host has just booted"));
+    };
+
     let has_failed = evidence.unit.as_ref().is_some_and(|unit| unit.is_failed);
     let has_no_manager = matches!(evidence.program, Some(Err(_)));
     let is_vague = matches!(
@@ -94,6 +105,24 @@ mod tests {
             };
             assert_eq!(kind(unit), Kind::CrashLoop, "{state}");
         }
+    }
+
+    #[test]
+    fn a_disabled_service_is_awaited_only_right_after_a_boot() {
+        let kind = |has_just_booted| {
+            let unit = Unit {
+                keep_stopped_reason: Some(NEVER_STARTED.into()),
+                sockets: vec![],
+                ..behind_socket("inactive", None)
+            };
+            let evidence = Evidence {
+                unit: Some(unit),
+                has_just_booted,
+                ..Evidence::default()
+            };
+            classify(&evidence).kind
+        };
+        assert_eq!((kind(true), kind(false)), (Kind::Starting, Kind::Stopped));
     }
 
     #[test]
