@@ -5,16 +5,21 @@ steps:
     values:
       is_daemon: >-
         facts.service.can_restart && (!has(facts.unit) || !facts.unit.is_job && facts.unit.load_state == 'loaded')
-      is_container: >-
-        has(facts.container) && facts.container.state == 'running' && !has(facts.container.owner)
-        && !facts.container.is_job
+      is_container: has(facts.container) && !has(facts.container.owner) && !facts.container.is_job
+      runs: facts.?container.?state.orValue('') == 'running'
+      # As with a unit, one failed start of what has not changed may be an accident.
+      has_failed_once: >-
+        facts.?container.?state.orValue('') == 'exited' && facts.cause.kind == 'crash_loop' &&
+        facts.container.restarts == 0 && has(facts.changes) && facts.changes.items == []
       by_health: "!facts.?health.?is_up.orValue(true) || facts.cause.restart == 'treats'"
       by_unit: "!has(facts.health) && has(facts.unit) && (facts.unit.is_failed || facts.unit.is_crash_looping)"
       # A custom check of a database or proxy is usually about its data or its peers.
       by_check: >-
         !facts.service.is_backend && !facts.service.is_proxy &&
         incident.events.exists(e, e.kind in ['check_failed', 'requests_failing'] && e.level in ['error', 'critical'])
-    expect: (result.is_daemon || result.is_container) && (result.by_health || result.by_unit || result.by_check)
+    expect: >-
+      (result.is_daemon || result.is_container && (result.runs || result.has_failed_once)) &&
+      (result.by_health || result.by_unit || result.by_check)
     reason: Neither a check nor the unit shows a failure, or it is a job or has no unit, container or `restart_command`.
   - name: cause_allows_restart
     type: condition

@@ -1,6 +1,6 @@
 metadata:
   name: service_restart_last_resort
-  version: "2.1.0"
+  version: "2.2.0"
   summary: Restart a failing service for which no other playbook applies.
   description: >
     A service is failing and no other playbook applies. Nothing shows that a restart treats the cause, but nothing

@@ -18,6 +18,24 @@ cases:
       container: { state: running, is_job: false }
     expect: { outcome: runs, steps: [restart_container] }
 
+  - name: starts an unchanged container again whose first start has failed
+    facts:
+      service: { can_restart: false, is_running: false }
+      unit: null
+      container: { state: exited, is_job: false, restarts: 0 }
+      cause: { kind: crash_loop }
+      changes: { items: [] }
+    expect: { outcome: runs, steps: [restart_container] }
+
+  - name: does not if its restart policy has tried that
+    facts:
+      service: { can_restart: false, is_running: false }
+      unit: null
+      container: { state: exited, is_job: false, restarts: 5 }
+      cause: { kind: crash_loop }
+      changes: { items: [] }
+    expect: { outcome: declines, because: is_failing }
+
   - name: does not restart an overloaded service
     facts: { cause: { kind: busy, restart: harms } }
     expect: { outcome: declines, because: cause_allows_restart }

@@ -9,14 +9,11 @@ use crate::ranking::evidence::applies;
 use crate::ranking::query::Query;
 use crate::ranking::{Candidate, Ranking, evidence};
 use crate::schedule::RecheckState;
+use crate::schedule::delays::MAX_REMEDY_WAIT;
 use crate::text::words;
 use hale_model::cause::Kind;
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use hale_model::{EarlyStop, Finding, Route};
-use std::time::Duration;
-
-/// How long the restart after a failing check program waits for the probes of a better remedy.
-const MAX_REMEDY_WAIT: Duration = Duration::from_secs(45);
 
 /// Besides errors of the operating system, the lines that report what can block a start for a time.
 const BLOCKERS: [Meaning; 10] = [

@@ -14,6 +14,8 @@ const fn secs(seconds: u64) -> Duration {
 pub(super) const EVIDENCE_DELAY: Duration = secs(6);
 /// The same if more evidence is expected.
 pub(crate) const MAX_EVIDENCE_DELAY: Duration = secs(20);
+/// How long the restart after a failing check program waits for the probes of a better remedy.
+pub(crate) const MAX_REMEDY_WAIT: Duration = secs(40);
 /// How long mere deviations are observed, before a first decision and after a successful run.
 pub(super) const OBSERVATION_PERIOD: Duration = secs(300);
 

@@ -21,12 +21,15 @@ pub async fn until_deadlocked(systemd: &Systemd, unit: &str) {
     }
 }
 
-/// Returns once a unit is stopping, its processes do nothing, and systemd would only wait before it
+/// Returns once a unit is stopping, its processes do nothing or only spin, and systemd would only wait before it
 /// kills them. A process that sleeps may still mean to finish, so this is for one that is known to hang.
 /// It never returns for a unit with a stop timeout of its own, which says how long its stop may take.
 pub async fn until_stuck(systemd: &Systemd, unit: &str) {
     loop {
-        until_motionless(unit).await;
+        tokio::select! {
+            () = until_motionless(unit) => {}
+            () = until_fruitless(unit) => {}
+        }
         if doomed(systemd, unit).await.is_some() && has_default_timeout(systemd, unit).await {
             return;
         }
@@ -70,6 +73,34 @@ pub fn until_motionless(unit: &str) -> impl Future<Output = ()> + use<> {
             {
                 return;
             }
+        }
+    }
+}
+
+/// Returns once those processes have neither read nor written for much longer, however busy they are.
+/// A program whose event loop spins never gets to its signal handler.
+async fn until_fruitless(unit: &str) {
+    const PERIOD: Duration = Duration::from_secs(30);
+    /// The signal itself may wake a thread through a pipe.
+    const MAX_IO_BYTES: u64 = 1024;
+
+    let pids = proc::in_unit(unit).unwrap_or_default();
+    let read = || {
+        let mut alive = proc::existing(&pids).ok()?;
+        alive.retain(proc::Process::is_running);
+        let counters = usage::Counters::of(&pids).ok()?;
+        let is_waiting_for_disk = alive.iter().any(|own| own.state == 'D');
+        (!alive.is_empty() && !is_waiting_for_disk)
+            .then_some(((alive.len(), counters.disk_bytes), counters.io_bytes))
+    };
+    loop {
+        let before = read();
+        tokio::time::sleep(PERIOD).await;
+        if let Some(((old, old_io), (new, new_io))) = before.zip(read())
+            && old == new
+            && new_io.saturating_sub(old_io) <= MAX_IO_BYTES
+        {
+            return;
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::schedule::attention::Attention;
 use crate::schedule::considered::Difference;
 use crate::schedule::delays::{
     self, EVIDENCE_DELAY, MAX_EVIDENCE_DELAY, MAX_LOOK_INTERVAL, MAX_RECOVERY_WAIT,
-    MIN_LOOK_INTERVAL, OBSERVATION_PERIOD,
+    MAX_REMEDY_WAIT, MIN_LOOK_INTERVAL, OBSERVATION_PERIOD,
 };
 use crate::schedule::order::{self, OtherRuns};
 use crate::schedule::record::playbook;
@@ -16,7 +16,7 @@ use crate::schedule::{Decided, Effect, RecheckState, gates};
 use hale_model::briefing::reasons;
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::Window;
-use hale_model::{Decision, IncidentId, Route, Symptom, SymptomKind, Urgency};
+use hale_model::{Decision, EventKind, IncidentId, Route, Symptom, SymptomKind, Urgency};
 use std::time::{Duration, Instant};
 
 /// Limit on consecutive results that are discarded because the incident changed. An incident that
@@ -432,6 +432,17 @@ fn deferral(decided: &Decided, probes: &RecheckState, others: OtherRuns) -> Dura
     }
 
     let incident = &decided.incident;
+
+    // An offer pages, which is needless if the team's check allows a restart once the probes have ended.
+    let is_checked = incident
+        .events
+        .iter()
+        .any(|e| e.kind == EventKind::CheckFailed);
+    let is_measuring = probes.is_top_candidate_pending || !probes.timed_out.is_empty();
+    if decided.decision.is_last_resort() && is_checked && is_measuring {
+        return MAX_REMEDY_WAIT + EVIDENCE_DELAY;
+    }
+
     let is_developing =
         incident.urgency < Urgency::Page && (is_transient(incident) || is_filling(incident));
     let awaits_others = others.has_any || decided.decision.awaits_dependency();

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 /// The most lines of one log that a poll searches for errors, and the most errors that it passes on.
 const MAX_SEARCHED_LINES: usize = 500;
 const MAX_ERRORS: usize = 32;
+const MAX_SAMPLED_LINES: usize = 32;
 /// The requests of Hale that a buffered log may still owe.
 const MAX_UNLOGGED_PROBES: usize = 4;
 
@@ -44,6 +45,8 @@ pub(super) struct News {
     pub(super) past: Vec<Request>,
     pub(super) requests: Vec<Request>,
     pub(super) errors: Vec<String>,
+    /// The first of the lines that are no requests.
+    pub(super) sample: Vec<String>,
 }
 
 impl Reader {
@@ -87,9 +90,12 @@ impl Reader {
                 && !line::is_own(text)
             {
                 searched += 1;
-                news.errors.extend(
-                    errors::select(&line::without_colours(text), is_worker).map(str::to_owned),
-                );
+                let text = line::without_colours(text);
+                news.errors
+                    .extend(errors::select(&text, is_worker).map(str::to_owned));
+                if news.sample.len() < MAX_SAMPLED_LINES {
+                    news.sample.push(text.to_string());
+                }
             }
         }
         has_requests

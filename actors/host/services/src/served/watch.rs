@@ -238,6 +238,11 @@ impl Watch {
         if !connections.is_empty() {
             self.take(Input::Connections(connections));
         }
+
+        // A page may also quote a warning, or a last line.
+        for line in &news.sample {
+            self.service.prober.has_provoked(line);
+        }
         news.errors
             .retain(|line| !self.service.prober.has_provoked(line));
         if !news.errors.is_empty() && !is_provoked {
