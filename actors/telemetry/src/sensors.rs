@@ -70,8 +70,8 @@ impl Found {
         self.observations.push((service.clone(), observation));
     }
 
-    /// Gives the observations to the monitors, which decide what opens an incident: an event that calls an
-    /// observed service down stays only if its monitor has confirmed that.
+    /// Gives the observations to the monitors, which decide what opens an incident: an event that calls a
+    /// service down stays only if its monitor has confirmed the failure that the sensor has observed.
     pub(crate) fn submit(&mut self, monitoring: &Monitoring, began_at: Timestamp) {
         self.observe_databases();
         let mut is_confirmed = BTreeMap::new();
@@ -79,7 +79,9 @@ impl Found {
             observation.began_at = Some(began_at);
             let standing = monitoring.take(service.as_str(), Input::Observed(observation));
             self.is_unconfirmed |= standing == Standing::Suspected;
-            *is_confirmed.entry(service).or_default() |= standing == Standing::Confirmed;
+            if standing != Standing::Clear {
+                *is_confirmed.entry(service).or_default() |= standing == Standing::Confirmed;
+            }
         }
 
         self.events.retain(|event| {

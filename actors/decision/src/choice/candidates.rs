@@ -176,8 +176,10 @@ impl<'a, O: Observer> Chooser<'a, O> {
     /// own remedy can confirm it.
     fn awaits_programs_remedy(&self) -> bool {
         let incident = self.situation.incident;
+        let harm = incident.symptoms.iter().filter(|s| s.is_measured_harm());
+        let since = harm.map(|s| s.since).min().unwrap_or(incident.opened_at);
         self.situation.is_only_reported()
-            && incident.updated_at.since(incident.opened_at) < MAX_REMEDY_WAIT
+            && incident.updated_at.since(since) < MAX_REMEDY_WAIT
             && self.expects_other_remedy()
     }
 

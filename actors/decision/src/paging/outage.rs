@@ -160,15 +160,13 @@ impl Outage {
         };
 
         // What Hale infers from clients is reported as a check, and follows the team's own much later.
-        let is_inferred = symptom.key.ends_with(":clients");
-        let kind = if is_inferred {
-            SymptomKind::Requests
-        } else {
-            kind
-        };
+        let is_inferred = symptom.key.split(':').nth(2) == Some("clients");
         for (key, known) in &self.0 {
             let is_same_sensor = key.split(':').next() == symptom.key.split(':').next();
-            if known.is_lasting() && known.implies(kind, since, is_same_sensor) {
+            let is_echo = is_inferred
+                && known.kind == SymptomKind::Check
+                && since.since(known.since) <= COLLAPSE_PERIOD;
+            if known.is_lasting() && (is_echo || known.implies(kind, since, is_same_sensor)) {
                 new.since = new.since.min(known.since);
                 new.is_paged |= known.is_paged;
                 new.explanation = new.explanation.or(known.explanation);
@@ -250,12 +248,12 @@ impl Outage {
         }
     }
 
-    /// Lets a page cover what a restart of the service causes.
-    pub(super) fn cover_restart(&mut self) {
-        let has_paged = self.has_paged();
-        for harm in self.0.values_mut().filter(|harm| is_explicable(harm.kind)) {
-            harm.is_paged |= has_paged;
-        }
+    /// Returns whether a failure has paged, and a restart can explain all harm that has not.
+    pub(super) fn may_only_restart(&self, now: Timestamp) -> bool {
+        let is_covered =
+            |harm: &Harm| harm.is_paged && harm.is_lasting() && is_explicable(harm.kind);
+        self.0.values().any(is_covered)
+            && self.unpaged(now).all(|(_, harm)| is_explicable(harm.kind))
     }
 
     /// Forgets the harm whose alert has closed, so that its return pages again.

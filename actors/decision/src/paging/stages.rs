@@ -27,8 +27,8 @@ impl<M: Clone> Tracked<M> {
         covers(&self.incident)
     }
 
-    /// Returns the first stage that holds the page for its unpaged harm. Only a window does so
-    /// beyond the deadline.
+    /// Returns the first stage that holds the page for its unpaged harm. Only a window holds a first
+    /// page beyond the deadline.
     pub(super) fn held_by(
         &self,
         now: Timestamp,
@@ -40,13 +40,16 @@ impl<M: Clone> Tracked<M> {
         let is_urgent =
             unpaged().any(|harm| harm.is_lasting() && self.needs_person(now, harm, settings));
         let may_wait = |since| !is_urgent && !settings.is_due(now, since);
+
+        // Someone has the page already, and what outlasts the run pages then.
+        let is_own_doing = self.is_acting && self.is_running && self.outage.may_only_restart(now);
         [
             (Stage::Window, is_in_window),
             (
                 Stage::Dependency,
                 self.grouping.shared().is_some() && may_wait(since.plus(ROOT_PRECEDENCE)),
             ),
-            (Stage::Wait, may_wait(since)),
+            (Stage::Wait, may_wait(since) || is_own_doing),
         ]
         .into_iter()
         .find_map(|(stage, holds)| holds.then_some(stage))

@@ -247,10 +247,6 @@ impl<M: Clone> Tracked<M> {
             }
         }
         let has_appeared = self.outage.observe(now, &harm, keeps_paged);
-        if self.is_acting && self.is_running {
-            self.outage.cover_restart();
-        }
-
         // An alert has no urgency while Hale measures the same harm.
         let is_restating =
             |s: &&Symptom| s.kind == SymptomKind::Alert && s.urgency == Urgency::None;

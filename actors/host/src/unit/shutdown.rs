@@ -1,7 +1,7 @@
 //! Recognizes a shutdown that can never end by itself.
 
-use crate::Systemd;
 use crate::proc::{self, usage};
+use crate::{Systemd, tool};
 use std::time::Duration;
 
 /// No thread may have run for this long.
@@ -85,20 +85,29 @@ async fn until_fruitless(unit: &str) {
     const MAX_IO_BYTES: u64 = 1024;
 
     let pids = proc::in_unit(unit).unwrap_or_default();
-    let read = || {
+    let read = async || {
         let mut alive = proc::existing(&pids).ok()?;
         alive.retain(proc::Process::is_running);
         let counters = usage::Counters::of(&pids).ok()?;
+
+        // The counters leave out most traffic on sockets.
+        let (own, connections) = (pids.iter().copied().collect(), tool::sockets().await.ok()?);
+        let open = connections
+            .iter()
+            .filter(|c| !c.is_listening && c.is_of(&own));
+        let moved = counters.io_bytes + open.map(|c| c.moved()).sum::<u64>();
+
+        // Every program has read something, so 0 means that the counters are out of sight.
         let is_waiting_for_disk = alive.iter().any(|own| own.state == 'D');
-        (!alive.is_empty() && !is_waiting_for_disk)
-            .then_some(((alive.len(), counters.disk_bytes), counters.io_bytes))
+        (counters.io_bytes > 0 && !alive.is_empty() && !is_waiting_for_disk)
+            .then_some(((alive.len(), counters.disk_bytes), moved))
     };
     loop {
-        let before = read();
+        let before = read().await;
         tokio::time::sleep(PERIOD).await;
-        if let Some(((old, old_io), (new, new_io))) = before.zip(read())
+        if let Some(((old, old_io), (new, new_io))) = before.zip(read().await)
             && old == new
-            && new_io.saturating_sub(old_io) <= MAX_IO_BYTES
+            && new_io.abs_diff(old_io) <= MAX_IO_BYTES
         {
             return;
         }

@@ -46,7 +46,7 @@ enum State {
     Helped,
     /// With the log index at which that became known.
     Failed(u64),
-    /// The same for a run that has ended with the fault measured to be still there.
+    /// The same for a run that has come to its end without ending the fault. Its host was not lost.
     Useless(u64),
 }
 

@@ -16,7 +16,9 @@ use crate::schedule::{Decided, Effect, RecheckState, gates};
 use hale_model::briefing::reasons;
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::Window;
-use hale_model::{Decision, EventKind, IncidentId, Route, Symptom, SymptomKind, Urgency};
+use hale_model::{
+    Decision, Event, EventKind, IncidentId, Level, Route, Symptom, SymptomKind, Urgency,
+};
 use std::time::{Duration, Instant};
 
 /// Limit on consecutive results that are discarded because the incident changed. An incident that
@@ -434,10 +436,12 @@ fn deferral(decided: &Decided, probes: &RecheckState, others: OtherRuns) -> Dura
     let incident = &decided.incident;
 
     // An offer pages, which is needless if the team's check allows a restart once the probes have ended.
-    let is_checked = incident
-        .events
+    let fails = |e: &Event| e.kind == EventKind::CheckFailed && e.level >= Level::Error;
+    let is_down = incident
+        .symptoms
         .iter()
-        .any(|e| e.kind == EventKind::CheckFailed);
+        .any(|s| s.kind == SymptomKind::Down);
+    let is_checked = incident.events.iter().any(fails) && !is_down;
     let is_measuring = probes.is_top_candidate_pending || !probes.timed_out.is_empty();
     if decided.decision.is_last_resort() && is_checked && is_measuring {
         return MAX_REMEDY_WAIT + EVIDENCE_DELAY;

@@ -104,6 +104,10 @@ impl Prober {
 
     /// Starts the probes that are due, in the background. Call it at each poll.
     pub(crate) fn tend(&self, target: &Target, report: &Report) {
+        if report.is_amiss() {
+            self.with(|state| state.provoked.note_fault(Instant::now()));
+        }
+
         if !self.store.is_open() {
             return;
         }

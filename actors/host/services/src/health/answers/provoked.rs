@@ -38,6 +38,17 @@ impl Provoked {
         }
     }
 
+    /// Notes that the service may be failing. If that follows a first visit, its lines may be the cause.
+    pub(super) fn note_fault(&mut self, now: Instant) {
+        if self
+            .first_sent_at
+            .is_some_and(|at| now.duration_since(at) < MAX_VISIT)
+        {
+            self.wordings.clear();
+            self.first_sent_at = None;
+        }
+    }
+
     /// Takes an error that has just been logged, and returns whether a probe has provoked it.
     pub(super) fn take(&mut self, line: &str, now: Instant) -> bool {
         let is_recent =
@@ -62,6 +73,18 @@ impl Provoked {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_line_that_a_fault_follows_may_be_its_cause() {
+        let is_hidden = |fault_after| {
+            let (mut provoked, start) = (Provoked::default(), Instant::now());
+            provoked.note_request(&Address::Tcp(([127, 0, 0, 1], 80).into()), true, start);
+            provoked.take("no database", start);
+            provoked.note_fault(start + Duration::from_secs(fault_after));
+            provoked.includes("no database")
+        };
+        assert_eq!([5, 60].map(is_hidden), [false, true]);
+    }
 
     #[test]
     fn only_an_error_that_never_comes_without_the_probe_is_provoked() {
