@@ -330,8 +330,12 @@ impl Levels<'_> {
 
     /// Returns whether a general restart replaces an experimental one of the service's product.
     fn stands_in(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
-        self.library.is_general_restart(playbook)
-            && self.library.stands_in(playbook, &self.software(service))
+        // A container has its engine as its software, but its restart is not that of the engine.
+        let settings = service.and_then(|name| self.config.executor.services.get(name));
+        let software = self.software(service);
+        let is_in_engine = settings.is_some_and(|own| own.contains_key("container"))
+            && ["docker", "podman"].contains(&software.as_str());
+        !is_in_engine && self.library.stands_in(playbook, &software)
     }
 
     /// Returns whether a general playbook would act on the discovered SSH server. A change that shuts
