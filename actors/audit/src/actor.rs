@@ -257,7 +257,7 @@ impl State {
         let key = &self.arguments.key;
         let record = record::of(report, key.node_id(), report.fence);
         let entry = record::sign(&record, key);
-        // A rollout stops after 2 failures. A step that made progress is none, so it closes its lease as
+        // Failures stop a rollout. A step that made progress is none, so it closes its lease as
         // a success, and its host then watches whether the outage ends.
         let outcome = match report.outcome.is_progress() {
             true => OutcomeStatus::Success,

@@ -41,7 +41,7 @@ pub(super) fn rollout_stopped(run: &Acquire, fix: &str, hosts: &str) -> Briefing
     Briefing {
         headline: format!("{service}: {fix} did not help on {hosts}"),
         action: format!(
-            "stopped the rollout of {} after 2 failures, and leaves the other hosts as they are",
+            "stopped the rollout of {}, and leaves the other hosts as they are",
             run.playbook
         ),
         next: vec![NextStep::new(
