@@ -41,6 +41,8 @@ use tokio::task::JoinHandle;
 
 /// A service is probed on request only for this long after it was last watched.
 const WATCH_TTL: Duration = Duration::from_secs(30);
+/// The first probe waits until the service's logs are read, so that Hale sees what it provokes.
+const READER_DELAY: Duration = Duration::from_secs(3);
 /// How long a diagnosis waits for a survey and the probes.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_millis(4500);
 
@@ -61,6 +63,7 @@ struct State {
     /// When the service last started or changed, as its monitor last said.
     changed_at: Option<Timestamp>,
     watched_at: Option<Instant>,
+    tended_since: Option<Instant>,
     round: Option<JoinHandle<()>>,
     round_at: Option<Instant>,
     provoked: provoked::Provoked,
@@ -130,7 +133,13 @@ impl Prober {
             false => Urgency::Routine,
         };
         let is_idle = state.round.as_ref().is_none_or(JoinHandle::is_finished);
-        if is_idle && !report.is_down() && (has_changed || self.is_due(&state, urgency)) {
+        let is_heard = state
+            .tended_since
+            .get_or_insert_with(Instant::now)
+            .elapsed()
+            >= READER_DELAY;
+        if is_idle && is_heard && !report.is_down() && (has_changed || self.is_due(&state, urgency))
+        {
             state.round_at = Some(Instant::now());
             state.round = Some(tokio::spawn(self.clone().run(target.clone(), urgency)));
         }
