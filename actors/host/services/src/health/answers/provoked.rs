@@ -1,15 +1,17 @@
 //! Recognizes the errors that a service logs because of a probe, such as for a front page that it does
-//! not have. They came with the first probe, while the service worked, and never come without one.
+//! not have. They came with the first probe, while the service worked, and do not keep coming without one.
 
 use super::protocols::Address;
 use hale_model::template::wording;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// What a probe provokes may reach the logs and the closed connections this much later.
 pub(crate) const PROBE_LAG: Duration = Duration::from_secs(5);
 /// The first visit to an address may try several protocols and names.
 const MAX_VISIT: Duration = Duration::from_secs(20);
+/// A line that comes twice within this time without a probe is the service's own.
+const STRAY_PERIOD: Duration = Duration::from_mins(15);
 const MAX_WORDINGS: usize = 32;
 const MAX_ADDRESSES: usize = 64;
 
@@ -21,7 +23,8 @@ pub(super) struct Provoked {
     first_sent_at: Option<Instant>,
     /// When each address had its first request.
     visited_at: BTreeMap<Address, Instant>,
-    wordings: BTreeSet<String>,
+    /// Each with the time at which it last came without a probe.
+    wordings: BTreeMap<String, Option<Instant>>,
 }
 
 impl Provoked {
@@ -56,17 +59,30 @@ impl Provoked {
 
         // Later probes are sent because of a change or a doubt, whose errors must not be taken for theirs.
         if is_recent(self.first_sent_at) && self.wordings.len() < MAX_WORDINGS {
-            self.wordings
-                .extend(Some(wording(line)).filter(|words| !words.is_empty()));
+            let words = Some(wording(line)).filter(|words| !words.is_empty());
+            self.wordings.extend(words.map(|words| (words, None)));
         } else if !is_recent(self.sent_at) && !self.wordings.is_empty() {
-            self.wordings.remove(&wording(line));
+            self.note_stray(&wording(line), now);
         }
         self.includes(line)
     }
 
+    /// Forgets a wording that keeps coming without a probe. Once says little, because `hale discover`
+    /// probes too, and several readers report the same line.
+    fn note_stray(&mut self, words: &str, now: Instant) {
+        let Some(stray_at) = self.wordings.get_mut(words) else {
+            return;
+        };
+        match stray_at.map(|at| now.duration_since(at)) {
+            Some(pause) if pause < PROBE_LAG => {}
+            Some(pause) if pause < STRAY_PERIOD => _ = self.wordings.remove(words),
+            _ => *stray_at = Some(now),
+        }
+    }
+
     /// Returns whether only probes have caused lines like this one.
     pub(super) fn includes(&self, line: &str) -> bool {
-        !self.wordings.is_empty() && self.wordings.contains(&wording(line))
+        !self.wordings.is_empty() && self.wordings.contains_key(&wording(line))
     }
 }
 
@@ -87,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_error_that_never_comes_without_the_probe_is_provoked() {
+    fn an_error_that_keeps_coming_without_the_probe_is_not_provoked() {
         let (mut provoked, start) = (Provoked::default(), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         let address = |port| Address::Tcp(([127, 0, 0, 1], port).into());
@@ -95,7 +111,9 @@ mod tests {
         assert!(
             provoked.take("no index for 10.0.0.1", at(1)) && provoked.take("slow query", at(2))
         );
-        assert!(!provoked.take("slow query", at(30)));
+        assert!(provoked.take("no index for 10.0.0.2", at(20)));
+        assert!(provoked.take("slow query", at(30)) && provoked.take("slow query", at(31)));
+        assert!(!provoked.take("slow query", at(40)));
         assert!(provoked.includes("no index for 10.0.0.7") && !provoked.includes("slow query"));
 
         provoked.note_request(&address(80), true, at(600));
