@@ -25,8 +25,6 @@ use tokio::sync::{OnceCell, Semaphore};
 
 /// A reading takes milliseconds, unless a file system hangs.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a service is measured while it starts.
-const START_INTERVAL: Duration = Duration::from_secs(10);
 /// A disk with a smaller share of free space is nearly full.
 const MIN_FREE_PERCENT: u64 = 10;
 /// systemd's automatic restarts after which a short run belongs to a loop, whatever its result.
@@ -236,7 +234,7 @@ impl Inputs {
         // The service and its dependencies.
         let report = self.checked.as_ref().map(|(all, name)| all.report(name));
         readings.add(report.map(|one| (one.is_down(), one.fault().is_some())));
-        let period = proc::uptime() as u64 / START_INTERVAL.as_secs();
+        let period = proc::uptime() as u64 / STARTUP_PERIOD.as_secs();
         readings.add(self.is_starting.then_some(period));
         for unit in &self.units {
             readings.add(systemd::invocation(unit));

@@ -18,8 +18,6 @@ use std::time::{Duration, Instant};
 
 /// Later than this after a boot, no race explains what a service lacks.
 const BOOT_PERIOD: Duration = Duration::from_mins(15);
-/// How often a failing service is read meanwhile.
-const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// A server may open its ports one after the other, or try again.
 const MIN_AGE: Duration = Duration::from_secs(20);
 
@@ -57,7 +55,7 @@ impl Recorder {
         if !is_unexplained || Instant::now() < self.read_at || uptime() >= BOOT_PERIOD {
             return;
         }
-        self.read_at = Instant::now() + READ_INTERVAL;
+        self.read_at = Instant::now() + super::MIN_IDLE_DELAY;
 
         let facts = (self.facts)();
         let look = async {
