@@ -63,8 +63,9 @@ pub struct Settings {
     pub page_delay: Duration,
     /// Whether every request and outcome is sent, whatever its urgency or explanation.
     pub every_anomaly: bool,
-    /// How long a service must work before a message says so, unless it serves clients. It is
-    /// `None` if there is no host to examine, and the end of the symptoms then counts.
+    /// How long a service must work before a message says so, unless it serves clients. Its sensors
+    /// also need that long to see a fault. It is `None` if there is no host to examine, and the end of
+    /// the symptoms then counts.
     pub recovery_period: Option<Duration>,
 }
 

@@ -105,6 +105,12 @@ pub struct Diagnosis {
     /// Whether the service ran before a reboot, and has not started since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_missing_since_boot: bool,
+    /// Whether the service is only a name, so that its check may be about any part of the host.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_a_name: bool,
+    /// Whether no manager runs the service, so that the team has no name to give its check.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_started_by_hand: bool,
     /// The failure that explains this one.
     pub root: Option<Root>,
     /// When that failure ended, if the service has outlasted it.

@@ -4,6 +4,7 @@
 //! maintenance window and holds no repair. The outbox sends the page as an update of that alert,
 //! pages the receivers that it has not reached, and keeps it open while either incident lasts.
 
+use super::outage::SENSOR_LAG;
 use super::root_cause::MAX_LAG;
 use super::tracked::{Need, Tracked};
 use super::{Effect, Message, Pager};
@@ -101,7 +102,10 @@ impl<M: Clone> Pager<M> {
                 other.grouping.role,
                 Some(Role::Leader(at)) if at <= now && now.since(at) <= MAX_LAG
             );
+            let began = [own, other].map(|one| one.incident.began_at());
+            let is_near = began[0].max(began[1]).since(began[0].min(began[1])) <= SENSOR_LAG;
             let is_same_outage = other.grouping.suspects.contains(&own.incident.id)
+                || is_near && (own.may_check(other) || other.may_check(own))
                 || own.grouping.is_missing_since_boot && other.grouping.is_missing_since_boot;
             is_recent && is_same_outage && other.outage.is_lasting()
         })?;
@@ -110,6 +114,11 @@ impl<M: Clone> Pager<M> {
 }
 
 impl<M: Clone> Tracked<M> {
+    /// Returns whether its check may be about the service of another incident.
+    fn may_check(&self, other: &Self) -> bool {
+        self.grouping.is_loose_check && other.grouping.is_started_by_hand
+    }
+
     /// Returns the incident under which it has joined the alert of a leader.
     pub(super) fn companion_id(&self) -> Option<IncidentId> {
         let is_companion = self.grouping.role == Some(Role::Companion);
@@ -142,14 +151,20 @@ impl<M: Clone> Tracked<M> {
 /// person believes to understand. Each of those must still page.
 #[cfg(test)]
 mod tests {
+    use super::super::tests::failed_check;
     use super::super::{Event, Report, Settings, Upstreams};
     use super::*;
     use crate::incident::Change;
-    use hale_model::diagnosis::{Condition, Diagnosis};
+    use hale_model::diagnosis::{Blame, Condition, Diagnosis};
     use hale_model::{Digest, Incident, Symptom, SymptomKind};
     use std::time::Duration;
 
     const MISSING: &str = "it has not started since the reboot, because it is not enabled";
+
+    const LOGGED: &str = "its output suggests that a file is missing";
+    /// Stands for the failure of a check whose service is only a name.
+    const LOOSE: &str = "";
+    const BY_HAND: &str = "it was started by hand, and has ended";
 
     #[derive(Clone, Copy)]
     enum Step {
@@ -193,12 +208,20 @@ mod tests {
                     text: String::new(),
                     extent: None,
                 });
+                incident.events.push(failed_check(now));
                 pager.on_change(now, &Change::Updated(incident.clone()));
 
                 let found = Diagnosis {
                     condition: Condition::Failing,
                     cause: Some(cause.into()),
                     is_missing_since_boot: cause == MISSING,
+                    is_only_a_name: cause == LOOSE,
+                    is_started_by_hand: cause == BY_HAND,
+                    is_hint: cause == LOGGED,
+                    blame: match cause {
+                        LOGGED | "it crashed" => Blame::Own,
+                        _ => Blame::Unknown,
+                    },
                     ..Diagnosis::default()
                 };
                 pager.on(now, &incident.id, Event::Measured(found.into()));
@@ -312,5 +335,22 @@ mod tests {
         assert_eq!(pages(&[proxy, late("app")]), "proxy app");
         let unrelated = pages(&[(0, "mail", Warn), proxy, late("mail")]);
         assert_eq!(unrelated, "proxy mail");
+
+        let blamed = |cause| pages(&[(0, "app", Warn), (30, "proxy", Fail(cause)), late("app")]);
+        assert_eq!(blamed(LOGGED), "proxy app>proxy");
+        assert_eq!(blamed("it crashed"), "proxy app");
+    }
+
+    #[test]
+    fn a_check_of_a_mere_name_shares_a_page_only_with_a_nameless_process_that_failed_too() {
+        let (loose, ended) = (Fail(LOOSE), Fail(BY_HAND));
+        assert_eq!(pages(&[(0, "a", loose), (20, "b", ended)]), "a b>a");
+        assert_eq!(pages(&[(0, "b", ended), (20, "a", loose)]), "b a>b");
+
+        assert_eq!(pages(&[(0, "a", loose), (40, "b", ended)]), "a b");
+        assert_eq!(
+            pages(&[(0, "a", loose), (1, "b", Fail("it crashed"))]),
+            "a b"
+        );
     }
 }

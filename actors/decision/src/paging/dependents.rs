@@ -22,6 +22,14 @@ pub(super) struct Grouping {
     pub(super) is_proxy: bool,
     #[serde(default)]
     pub(super) is_missing_since_boot: bool,
+    /// Only log text suggests that blame.
+    #[serde(default)]
+    pub(super) is_hint: bool,
+    /// It is about a check program or a heartbeat whose service is only a name.
+    #[serde(default)]
+    pub(super) is_loose_check: bool,
+    #[serde(default)]
+    pub(super) is_started_by_hand: bool,
     pub(super) link: Option<Link>,
     /// The link is a guess, and a window keeps its root from paging.
     #[serde(default)]
@@ -138,7 +146,8 @@ impl<M: Clone> Pager<M> {
 
         // A page cannot cover a dependency that was sound when it was sent.
         if !tracked.is_paged() {
-            suspects.retain(|other| other != id && blame.allows_dependency());
+            let may_depend = blame.allows_dependency() || tracked.grouping.is_hint;
+            suspects.retain(|other| other != id && may_depend);
             tracked.grouping.suspects = suspects;
         }
 

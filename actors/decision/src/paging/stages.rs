@@ -1,12 +1,12 @@
 //! The stages that can hold a page before it is queued. See [`Stage`] for the whole list.
 
 use super::outage::{Harm, is_explicable};
-use super::rules::GATHER_DELAY;
-use super::tracked::Tracked;
+use super::rules::{ESCALATED, GATHER_DELAY};
+use super::tracked::{Need, Tracked};
 use super::{Effect, Settings, Withheld};
 use hale_model::notify::{NoticeKind, Stage};
 use hale_model::planted::{self, Mistake};
-use hale_model::{Incident, OutcomeStatus, Timestamp};
+use hale_model::{EventKind, Incident, OutcomeStatus, SymptomKind, Timestamp};
 use std::time::Duration;
 
 /// A cluster without a leader for this long is not merely holding an election.
@@ -83,10 +83,14 @@ impl<M: Clone> Tracked<M> {
         if need.is_some_and(|n| !n.is_sent && (n.is_failed_run() || settings.every_anomaly)) {
             return true;
         }
+
         // A playbook whose pre-checks failed is retried, or another takes its place.
-        let has_given_up = need.is_some_and(|need| {
-            need.is_request() || need.at >= harm.since && need.report.kind != ABORTED
-        });
+        let is_final = |need: &Need<M>| match &need.report.kind {
+            kind if *kind == ESCALATED => !self.awaits_sensors(now, harm, settings),
+            kind => *kind != ABORTED,
+        };
+        let has_given_up =
+            need.is_some_and(|need| need.is_request() || need.at >= harm.since && is_final(need));
         let is_unexplained =
             !is_explicable(harm.kind) || harm.is_measured && harm.explanation.is_none();
         let is_settling = self.need.is_some() && need.is_none();
@@ -96,5 +100,14 @@ impl<M: Clone> Tracked<M> {
         (has_given_up || is_blocked || self.is_paged() && !self.is_running && !is_settling)
             && is_unexplained
             && now.since(harm.seen_at) >= GATHER_DELAY
+    }
+
+    /// Returns whether the team's check has seen an outage sooner than Hale's own sensors can. What
+    /// they find may still lead to a fix, or to the service that is at fault.
+    fn awaits_sensors(&self, now: Timestamp, harm: &Harm, settings: &Settings) -> bool {
+        let mut events = self.incident.events.iter();
+        harm.kind == SymptomKind::Check
+            && events.any(|event| event.kind == EventKind::CheckFailed)
+            && (settings.recovery_period).is_some_and(|lag| now.since(harm.since) < lag)
     }
 }

@@ -15,6 +15,8 @@ use hale_model::{OutcomeStatus, Symptom, SymptomKind};
 enum Step {
     Show(&'static str, SymptomKind, Urgency),
     End(&'static str),
+    /// The symptoms come from a check program.
+    Program,
     Cause(Option<Explanation>),
     Request,
     Withdraw,
@@ -52,6 +54,14 @@ fn new_incident(at: Timestamp) -> Incident {
     serde_json::from_value(incident).unwrap()
 }
 
+pub(super) fn failed_check(at: Timestamp) -> hale_model::Event {
+    let event = serde_json::json!({
+        "at": at, "source": "health", "kind": "check_failed", "service": null, "level": "error",
+        "template": "", "message": "", "count": 1, "origin": "web",
+    });
+    serde_json::from_value(event).unwrap()
+}
+
 fn change(step: Step, now: Timestamp, incident: &mut Incident) -> Option<Change> {
     incident.updated_at = now;
     match step {
@@ -79,6 +89,7 @@ fn change(step: Step, now: Timestamp, incident: &mut Incident) -> Option<Change>
                 .find(|s| s.key == key)?
                 .ended_at = Some(now)
         }
+        Program => incident.events.push(failed_check(now)),
         Resolve | Lose | Retire | Quiet => incident.resolved_at = Some(now),
         _ => return None,
     }
@@ -186,6 +197,25 @@ fn a_service_that_is_retired_does_not_page_and_its_page_ends() {
     check(
         &[(0, FAIL), (6, ESCALATE), (90, Retire)],
         "page:escalated@8 page:recovered@90",
+    );
+}
+
+#[test]
+fn a_check_program_pages_only_once_the_sensors_have_found_no_fix_either() {
+    let after = |more: &[(i64, Step)], expected: &str| {
+        let begin = [
+            (0, Find(|| Verdict::Serves)),
+            (0, FAIL),
+            (0, Program),
+            (6, ESCALATE),
+        ];
+        check(&[&begin, more].concat(), expected);
+    };
+    after(&[], "page:escalated@30");
+    after(&[(9, Request)], "page:approval_required@11");
+    after(
+        &[(20, Run), (40, FIX), (40, PASS), (40, Resolve)],
+        "notice:success@41",
     );
 }
 

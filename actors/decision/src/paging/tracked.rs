@@ -9,8 +9,8 @@ use hale_model::cause::Kind;
 use hale_model::diagnosis::{Diagnosis, Explanation};
 use hale_model::notify::NoticeKind;
 use hale_model::{
-    ApprovalId, Digest, Incident, IncidentId, OutcomeStatus, Symptom, SymptomKind, Timestamp,
-    Urgency,
+    ApprovalId, Digest, EventKind, Incident, IncidentId, OutcomeStatus, Symptom, SymptomKind,
+    Timestamp, Urgency,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -296,7 +296,12 @@ impl<M: Clone> Tracked<M> {
     fn on_measured(&mut self, now: Timestamp, measurement: &Diagnosis) {
         measurement.apply_to(&mut self.incident);
         self.copy_root();
+        let mut events = self.incident.events.iter();
+        self.grouping.is_loose_check =
+            measurement.is_only_a_name && events.any(|e| e.kind == EventKind::CheckFailed);
+        self.grouping.is_started_by_hand = measurement.is_started_by_hand;
         if measurement.is_failing() {
+            self.grouping.is_hint = measurement.is_hint;
             self.grouping.is_proxy = measurement.is_proxy;
             self.grouping.is_missing_since_boot = measurement.is_missing_since_boot;
             self.grouping.blame = Some(measurement.blame.clone());

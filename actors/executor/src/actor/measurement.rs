@@ -9,6 +9,7 @@ use crate::facts::Cache;
 use crate::plan;
 use hale_facts::facts::cause::{Cause, Kind};
 use hale_facts::facts::{Facts, Read, Signs};
+use hale_host::manager::Managed;
 use hale_host::proc::system::stretched;
 use hale_model::cause::{Origin, Restart};
 use hale_model::diagnosis::{Blame, Condition, Diagnosis};
@@ -175,9 +176,12 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
         _ => None,
     };
     let is_paused = kind == Some(Kind::Hung) && service.is_some_and(|service| service.is_suspended);
+    let managed = Managed::of(facts.target());
     Diagnosis {
         explanation,
         is_missing_since_boot,
+        is_only_a_name: incident.service.is_some() && managed.is_none(),
+        is_started_by_hand: matches!(managed, Some(Managed::Process(_))),
         is_proxy: service.is_some_and(|service| service.is_proxy),
         blame: cause
             .map(|cause| blame(cause, is_tied || is_paused || starves_itself))
