@@ -6,6 +6,8 @@ use std::time::Duration;
 
 /// The setting in which discovery says why a service has not started since a reboot.
 pub const MISSING: &str = "missing_since_boot";
+/// The setting with which discovery marks a service that may still be started by the boot.
+pub const AWAITED: &str = "awaited_since_boot";
 /// The setting with the unit of its engine or supervisor, if that has to be started first.
 pub const MISSING_MANAGER: &str = "missing_manager";
 

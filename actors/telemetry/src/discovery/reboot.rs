@@ -86,6 +86,9 @@ impl Reboot {
             };
             keep(&mut sections["services"][service], "unit");
             keep(&mut sections["telemetry"], "logs");
+            if let Some(settings) = sections["services"][service].as_object_mut() {
+                settings.insert(boot::AWAITED.into(), true.into());
+            }
         } else if let Some(missing) = self.missing.get(service)
             && let Some(settings) = sections["services"][service].as_object_mut()
         {
@@ -339,7 +342,7 @@ mod tests {
         let adapted = |name| reboot.adapt(name, sections(name));
         assert_eq!(
             adapted("shop"),
-            json!({"services": {"shop": {}}, "telemetry": {}})
+            json!({"services": {"shop": {"awaited_since_boot": true}}, "telemetry": {}})
         );
         let expected = json!({"manager": "pm2:/a", "missing_since_boot": "of pm2"});
         assert_eq!(adapted("till")["services"]["till"], expected);

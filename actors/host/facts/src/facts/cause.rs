@@ -42,10 +42,7 @@ use hale_services::health::FailureKind;
 use hale_services::health::configured::Check;
 use serde::Serialize;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
-
-/// How long after a boot discovery may take to find the services that are missing.
-const BOOT_PERIOD: Duration = Duration::from_secs(45);
+use std::time::SystemTime;
 
 /// Why the service is failing, according to its unit, health check, port, dependencies and log. It
 /// always applies. [Causes](#causes) explains each kind.
@@ -261,7 +258,7 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         None => None,
     };
     Ok(Evidence {
-        has_just_booted: hale_host::boot::age() < BOOT_PERIOD && snapshot.is_some(),
+        has_just_booted: target.settings.contains_key(hale_host::boot::AWAITED),
         is_check_unproven: health
             .as_ref()
             .is_some_and(|health| health.is_checked() && is_unproven(facts, &health.address)),

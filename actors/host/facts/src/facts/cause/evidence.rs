@@ -43,7 +43,7 @@ pub(super) struct Evidence {
     pub(super) taken_port: Option<(u16, String)>,
     /// Why it has not started since a reboot, if it ran before.
     pub(super) absence: Option<String>,
-    /// Whether the host has booted only a moment ago, and the service worked before that.
+    /// Whether it ran before a reboot, and the boot may still start it.
     pub(super) has_just_booted: bool,
     /// Whether the incident reports that the container keeps crashing.
     pub(super) reports_restart_loop: bool,
