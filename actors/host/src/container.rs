@@ -202,6 +202,18 @@ impl Container {
         Ok(pids)
     }
 
+    /// Returns whether only this host can reach it: its networks are Docker's bridges, and it publishes
+    /// only on the loopback address.
+    pub fn is_private(&self) -> bool {
+        let is_bridge = |(name, id): &(String, String)| {
+            let interface = id.get(..12).map(|id| format!("/sys/class/net/br-{id}"));
+            name == "bridge" || interface.is_some_and(|path| std::path::Path::new(&path).exists())
+        };
+        !self.networks.is_empty()
+            && self.networks.iter().all(is_bridge)
+            && self.forwards.iter().all(|own| own.host.ip().is_loopback())
+    }
+
     /// Returns whether a process is in the container's control group.
     ///
     /// # Errors

@@ -147,10 +147,16 @@ impl Guards<'_> {
             return Ok(None);
         }
 
-        // The consent for a failing service extends to what it needs. A data store that does not run has nothing
-        // to lose.
+        // A data store that does not run has nothing to lose. But it may have had replicas that Hale has not seen,
+        // of which one is now the primary.
+        let may_have_replicas = container.is_none_or(|own| !own.is_private())
+            && facts.store().await?.is_some()
+            && facts.known_good()?.is_none_or(|known| known.role.is_none());
+
+        // The consent for a failing service extends to what it needs.
         let mut consent = self.consent(subject).await?;
-        if !matches!(consent, Consent::Refused(_))
+        if !may_have_replicas
+            && !matches!(consent, Consent::Refused(_))
             && let given @ Consent::Given(_) = self.consent(&self.own()).await?
         {
             consent = given;

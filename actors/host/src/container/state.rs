@@ -99,6 +99,9 @@ pub struct Container {
     pub may_be_stopped: bool,
     /// How long its shutdown may take: the time that it declares, or else 30. -1 is no limit.
     pub stop_timeout_seconds: i64,
+    /// Whether it declares that time.
+    #[serde(skip)]
+    pub has_stop_timeout: bool,
     /// The running containers that share its network and can be restarted after it.
     pub sidecars: Vec<String>,
     /// The container whose network it uses.
@@ -155,6 +158,9 @@ pub struct Container {
     /// The host's TCP addresses that lead to it, also while it is down.
     #[serde(skip)]
     pub published: BTreeSet<SocketAddr>,
+    /// The names and IDs of its networks.
+    #[serde(skip)]
+    pub networks: Vec<(String, String)>,
     /// Its published ports.
     #[serde(skip)]
     pub forwards: Vec<Forward>,
@@ -256,6 +262,8 @@ impl Container {
             stop_timeout_seconds: config["StopTimeout"]
                 .as_i64()
                 .unwrap_or(DEFAULT_STOP_TIMEOUT_SECONDS),
+            has_stop_timeout: config["StopTimeout"].is_i64(),
+            networks: networks(inspected),
             network_of: network_of(inspected).map(str::to_owned),
             compose: super::Member::parse(&config["Labels"]),
             role: super::Role::parse(&config["Labels"]),
@@ -466,6 +474,16 @@ fn owner(inspected: &Value) -> Option<String> {
 }
 
 /// Returns the host's addresses that lead to a container.
+fn networks(inspected: &Value) -> Vec<(String, String)> {
+    let all = inspected["NetworkSettings"]["Networks"].as_object();
+    let id = |network: &Value| text(&network["NetworkID"]).unwrap_or_default().to_owned();
+    Vec::from_iter(
+        all.into_iter()
+            .flatten()
+            .map(|(name, own)| (name.clone(), id(own))),
+    )
+}
+
 fn bindings(inspected: &Value) -> impl Iterator<Item = Forward> {
     // The first has the ports that the engine chose, but only while the container runs.
     let tables = [
