@@ -21,11 +21,14 @@ diagnose:
   - name: error_is_its_own
     type: value
     values:
+      # A web server in a container often runs the application too.
+      is_proxy: >-
+        facts.service.is_proxy || facts.?stack.?forwards.orValue(false) && facts.?health.?status.orValue(502) in [502, 504]
       is_silent: >-
         facts.?stack.?fails_all_clients.orValue(false) && facts.?health.?failure.orValue('') != 'wrong_body'
       stands_alone: facts.?stack.?needs.orValue([]) == []
     expect: >-
-      !facts.service.is_proxy || !facts.?health.?status.hasValue() && (result.is_silent || result.stands_alone)
+      !result.is_proxy || !facts.?health.?status.hasValue() && (result.is_silent || result.stands_alone)
     timeout: 7s
     reason: It only passes on the errors of another server.
   - name: loses_no_cache

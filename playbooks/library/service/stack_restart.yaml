@@ -22,12 +22,14 @@ diagnose:
   - name: own_restart_is_no_use
     type: value
     values:
+      is_proxy: >-
+        facts.service.is_proxy || facts.?stack.?forwards.orValue(false) && facts.?health.?status.orValue(502) in [502, 504]
+      has_tried: "'restart' in incident.?failed_tags.orValue([])"
       by_response: >-
         facts.?health.?status.orValue(0) in [502, 504] || facts.?health.?failure.orValue('') == 'wrong_body'
       by_program: incident.events.exists(e, e.kind == 'check_failed' && e.level in ['error', 'critical'])
     expect: >-
-      facts.service.is_proxy ? result.by_response || result.by_program :
-      'restart' in incident.?failed_tags.orValue([])
+      result.is_proxy && (result.by_response || result.by_program) || !facts.service.is_proxy && result.has_tried
     reason: A restart of the service alone comes first, and a proxy may send any other status by a rule.
   - name: fault_may_lie_below
     type: condition

@@ -42,6 +42,14 @@ cases:
     facts: { service: { is_proxy: true } }
     expect: { outcome: declines, because: error_is_its_own }
 
+  - name: keeps a proxy's container whose upstream fails
+    facts: { stack: { forwards: true, needs: [prices] }, health: { status: 502 } }
+    expect: { outcome: declines, because: error_is_its_own }
+
+  - name: restarts a web server's container whose own application fails
+    facts: { stack: { forwards: true, needs: [prices] }, health: { status: 500 } }
+    expect: { outcome: runs, steps: [restart] }
+
   - name: keeps a proxy whose page is wrong, if something is behind it
     facts:
       service: { is_proxy: true }

@@ -14,6 +14,10 @@ cases:
     facts: { service: { is_proxy: false } }
     expect: { outcome: declines, because: own_restart_is_no_use }
 
+  - name: begins with the container behind a proxy's container
+    facts: { service: { is_proxy: false }, stack: { forwards: true } }
+    expect: { outcome: runs, steps: [restart] }
+
   - name: keeps what holds data or is in use
     facts: { stack: { restartable: [] } }
     expect: { outcome: declines, because: fault_may_lie_below }

@@ -96,18 +96,20 @@ pub(crate) fn identify(target: &Target) -> Service {
         .collect();
     names.sort_unstable();
     names.dedup();
-    let forwards = |name: &String| {
-        PROXY_PROGRAMS.contains(&name.as_str()) || WEB_PROXIES.contains(&name.as_str())
-    };
     let has_upstream = target.text("upstream_unit").is_some();
     Service {
         product: family.unwrap_or_default().to_owned(),
         // `ssh` is also the name of the server's unit.
-        is_proxy: has_upstream || family != Some("sshd") && names.iter().any(forwards),
+        is_proxy: has_upstream || family != Some("sshd") && names.iter().any(|name| forwards(name)),
         is_backend: product.is_some_and(Product::is_backend),
         names,
         ..Service::default()
     }
+}
+
+/// Returns whether a name is that of a proxy.
+pub(super) fn forwards(name: &str) -> bool {
+    PROXY_PROGRAMS.contains(&name) || WEB_PROXIES.contains(&name)
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! `facts.stack`: the services of this host that a service needs, and which of them may be restarted.
 
 use super::snapshots::{self, service_of};
-use super::{Facts, Read, log, store};
+use super::{Facts, Read, log, process, service, store};
 use hale_host::container::Member;
-use hale_host::{ReadError, boot, time};
+use hale_host::{ReadError, boot, proc, time};
 use hale_model::ServiceName;
 use hale_model::change::{Part, State};
 use hale_model::products::roles;
@@ -32,6 +32,8 @@ pub struct Stack {
     pub missing: Vec<String>,
     /// Those that lose nothing by a restart, and that no working service or client uses.
     pub restartable: Vec<String>,
+    /// Whether there are such services, and the service runs a proxy. That also shows for a container.
+    pub forwards: bool,
     /// Whether all of them run and pass their checks.
     pub all_work: bool,
     /// Whether the service has gone on failing since a dependency, also on another host, returned.
@@ -121,6 +123,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
             stack.restartable.push(name.to_string());
         }
     }
+
+    let processes = proc::existing(&process::pids(facts).await?)?;
+    stack.forwards =
+        !stack.restartable.is_empty() && processes.iter().any(|own| service::forwards(&own.name));
 
     let failure = facts.health().await?.and_then(|health| health.failure);
     stack.has_not_reconnected =
