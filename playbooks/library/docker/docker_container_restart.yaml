@@ -80,16 +80,29 @@ pre_execution_checks:
     condition: facts.cause.kind in ['crashed', 'hung', 'erroring', 'stopped']
     fail_action: escalate
   - { name: before, type: facts }
+  - name: service
+    type: value
+    values:
+      hangs: >-
+        facts.cause.kind == 'hung' && service.?container.orValue('') == params.container &&
+        facts.container.sidecars == [] && !has(service.restart_command)
 
 steps:
+  # This step does not wait for the whole timeout of a stop that makes no progress.
+  - name: restart_hung
+    type: services
+    when: checks.service.hangs
+    operation: restart
+    names: ${service.name}
+    timeout: 10m
   - name: restart
     type: command
-    when: checks.before.facts.container.engine == 'docker'
+    when: checks.before.facts.container.engine == 'docker' && !checks.service.hangs
     argv: [docker, container, restart, -t, "${facts.container.?stop_timeout_seconds.orValue(30)}", "${params.container}"]
     timeout: 10m
   - name: restart_with_podman
     type: command
-    when: checks.before.facts.container.engine == 'podman'
+    when: checks.before.facts.container.engine == 'podman' && !checks.service.hangs
     # Podman would otherwise leave the container's monitor in the step's unit.
     argv: [env, --unset=INVOCATION_ID, podman, container, restart, -t, "${facts.container.?stop_timeout_seconds.orValue(30)}",
       "${params.container}"]

@@ -16,6 +16,11 @@ cases:
     results: { before: { facts: { container: { engine: podman } } } }
     expect: { outcome: runs, steps: [restart_with_podman] }
 
+  - name: restarts a hung container as a service
+    facts: { container: { state: running, health: unhealthy, sidecars: [] }, cause: { kind: hung } }
+    results: { before: { facts: { container: { engine: docker } } } }
+    expect: { outcome: runs, steps: [restart_hung] }
+
   - name: does not race the restart policy
     facts: { container: { state: restarting }, cause: { kind: starting } }
     expect: { outcome: declines, because: not_starting }

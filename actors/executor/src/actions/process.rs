@@ -251,7 +251,7 @@ fn parents(of: &[Process]) -> Vec<Process> {
     by_pid.into_values().collect()
 }
 
-async fn send(
+pub(super) async fn send(
     found: Vec<Process>,
     mut result: Value,
     signal: &str,

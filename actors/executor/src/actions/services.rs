@@ -1,13 +1,14 @@
 //! `services`: starts or restarts services in order, whatever runs them.
 
 use super::service::{by_command, by_unit};
-use super::{Attempt, Tried, command};
+use super::{Attempt, Tried, command, process, systemd_unit};
 use crate::actions::ActionError::{Invalid, Refused};
 use crate::run::ActionResult;
 use hale_facts::facts::Facts;
-use hale_host::Systemd;
+use hale_host::container::State;
 use hale_host::manager::Control;
 use hale_host::unit::shutdown;
+use hale_host::{Systemd, proc};
 use hale_model::StepStatus;
 use hale_playbooks::steps::services::{ServicesOperation, ServicesStep};
 use hale_playbooks::steps::systemd_unit::UnitOperation;
@@ -66,7 +67,7 @@ async fn control(attempt: &Attempt<'_>, facts: &Facts, operation: ServicesOperat
 
     match Box::pin(Control::of(target)).await? {
         Some(Control::Unit(unit)) => Box::pin(control_unit(attempt, &unit, operation)).await,
-        Some(Control::Command(argv)) => by_command(attempt, argv).await,
+        Some(Control::Command(argv)) => Box::pin(control_by_command(attempt, facts, argv)).await,
         None => Err(Refused(format!(
             "{name} has no `unit`, `restart_command` or container that Hale may restart"
         ))),
@@ -78,7 +79,7 @@ async fn control_unit(attempt: &Attempt<'_>, unit: &str, operation: ServicesOper
         ServicesOperation::Start => UnitOperation::Start,
         _ => UnitOperation::Restart,
     };
-    let standstill = shutdown::until_motionless(unit);
+    let standstill = shutdown::until_motionless(|| proc::in_unit(unit));
     let mut job = Box::pin(by_unit(attempt, unit.to_owned(), verb, None));
 
     tokio::select! {
@@ -87,6 +88,43 @@ async fn control_unit(attempt: &Attempt<'_>, unit: &str, operation: ServicesOper
             // If this fails, the step runs into its timeout.
             let _ = Systemd::new(command::runner(&attempt.stop)).kill(unit).await;
             job.await
+        }
+    }
+}
+
+/// Runs a restart command. As with a unit, a container that hangs and then does nothing is killed early, unless
+/// it declares how long its stop may take.
+async fn control_by_command(attempt: &Attempt<'_>, facts: &Facts, argv: Vec<String>) -> Tried {
+    // The team's own command may have other things to do.
+    let is_plain = !facts.target().settings.contains_key("restart_command");
+    let container = facts.container().await.ok().flatten();
+    let container = container.filter(|own| is_plain && !own.has_stop_timeout);
+    let main = container.and_then(|own| process::read(own.pid));
+    let is_hung = main.is_some() && Box::pin(systemd_unit::is_hung(attempt, facts)).await;
+
+    let mut job = Box::pin(by_command(attempt, argv));
+    tokio::select! {
+        done = &mut job => done,
+        () = Box::pin(until_container_is_stuck(facts)), if is_hung => {
+            // If this fails, the engine kills it after its own timeout.
+            let kill = process::send(Vec::from_iter(main), json!({}), "KILL", Duration::ZERO, false);
+            let _ = Box::pin(kill).await;
+            job.await
+        }
+    }
+}
+
+/// Returns once the engine has begun to stop a container, and its processes have then done nothing.
+async fn until_container_is_stuck(facts: &Facts) {
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let current = facts.about(facts.target().clone());
+        if let Ok(Some(own)) = current.container().await
+            && (own.may_be_stopped || own.state == State::Stopping)
+            // Without a control group of its own, only its first process would be seen.
+            && own.contains(proc::of(own.pid)) == Ok(true)
+        {
+            return shutdown::until_motionless(|| own.pids()).await;
         }
     }
 }

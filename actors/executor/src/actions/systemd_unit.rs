@@ -4,6 +4,7 @@ use super::{Attempt, Stop, Tried, command, process};
 use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::guards::UNREADABLE;
 use crate::run::ActionResult;
+use hale_facts::facts::Facts;
 use hale_host::systemd::{self, Operation};
 use hale_host::unit::shutdown;
 use hale_host::unit::{intentionally_stopped, last_run, settle_delay, start_blocker};
@@ -46,12 +47,16 @@ pub(super) async fn operate(
              nothing was changed"
         )));
     }
+    let own = crate::facts::about(attempt.env, &attempt.tools.resources);
+    let is_hung = operation == UnitOperation::Restart
+        && own.target().text("unit") == Some(unit)
+        && Box::pin(is_hung(attempt, &own)).await;
     let step = UnitJob {
         systemd: Systemd::new(command::runner(&attempt.stop)),
         clients: &attempt.tools.resources.clients,
         unit,
         expect_state,
-        is_hung: operation == UnitOperation::Restart && Box::pin(is_hung(attempt, unit)).await,
+        is_hung,
         stop: attempt.stop.clone(),
     };
     let result = match operation {
@@ -70,19 +75,14 @@ pub(super) async fn operate(
     Ok(result.unwrap_or_else(|error| command::failure(&error)))
 }
 
-/// Returns whether this is the target's unit, which does not respond and holds no data.
-async fn is_hung(attempt: &Attempt<'_>, unit: &str) -> bool {
-    let resources = &attempt.tools.resources;
-    let facts = crate::facts::about(attempt.env, resources);
-    let target = facts.target();
-    let report = resources
-        .monitoring
-        .report(target.text("name").unwrap_or_default());
-    let has_timed_out = report
-        .findings
+/// Returns whether a service does not respond and holds no data.
+pub(super) async fn is_hung(attempt: &Attempt<'_>, facts: &Facts) -> bool {
+    let name = facts.target().text("name").unwrap_or_default();
+    let findings = attempt.tools.resources.monitoring.report(name).findings;
+    let has_timed_out = findings
         .iter()
         .any(|one| one.failure.kind == FailureKind::Timeout);
-    target.text("unit") == Some(unit) && has_timed_out && matches!(facts.store().await, Ok(None))
+    has_timed_out && matches!(facts.store().await, Ok(None))
 }
 
 /// Rejects a name that systemd's tools would read as an option or a pattern.
@@ -112,11 +112,12 @@ impl UnitJob<'_> {
             Operation::Start | Operation::Restart => self.invocation_id().await,
             _ => None,
         };
+        let has_spun = self.is_hung && shutdown::spins(self.unit).await;
         let mut applying = Box::pin(self.systemd.apply(operation, self.unit));
         let deadlock = Box::pin(async {
             tokio::select! {
                 () = shutdown::until_deadlocked(&self.systemd, self.unit) => {}
-                () = shutdown::until_stuck(&self.systemd, self.unit), if self.is_hung => {}
+                () = shutdown::until_stuck(&self.systemd, self.unit, has_spun), if self.is_hung => {}
             }
         });
         let (mut applied, was_killed) = tokio::select! {

@@ -1,7 +1,7 @@
 //! Recognizes a shutdown that can never end by itself.
 
 use crate::proc::{self, usage};
-use crate::{Systemd, tool};
+use crate::{ReadError, Systemd, tool};
 use std::time::Duration;
 
 /// No thread may have run for this long.
@@ -21,19 +21,35 @@ pub async fn until_deadlocked(systemd: &Systemd, unit: &str) {
     }
 }
 
-/// Returns once a unit is stopping, its processes do nothing or only spin, and systemd would only wait before it
+/// Returns once a unit is stopping, its processes do nothing or go on spinning, and systemd would only wait before it
 /// kills them. A process that sleeps may still mean to finish, so this is for one that is known to hang.
 /// It never returns for a unit with a stop timeout of its own, which says how long its stop may take.
-pub async fn until_stuck(systemd: &Systemd, unit: &str) {
+/// `has_spun` is the result of [`spins`] from before the stop.
+pub async fn until_stuck(systemd: &Systemd, unit: &str, has_spun: bool) {
     loop {
         tokio::select! {
-            () = until_motionless(unit) => {}
-            () = until_fruitless(unit) => {}
+            () = until_motionless(|| proc::in_unit(unit)) => {}
+            () = until_fruitless(unit), if has_spun => {}
         }
         if doomed(systemd, unit).await.is_some() && has_default_timeout(systemd, unit).await {
             return;
         }
     }
+}
+
+/// Returns whether a unit keeps a processor busy. One that begins to compute only at its stop is shutting down.
+pub async fn spins(unit: &str) -> bool {
+    const SAMPLES: u32 = 10;
+
+    let pids = proc::in_unit(unit).unwrap_or_default();
+    for _ in 0..SAMPLES {
+        let threads = usage::threads(&pids).unwrap_or_default();
+        if threads.iter().all(|t| t.wait != usage::Wait::Running) {
+            return false;
+        }
+        tokio::time::sleep(OBSERVATION_PERIOD / SAMPLES).await;
+    }
+    true
 }
 
 async fn has_default_timeout(systemd: &Systemd, unit: &str) -> bool {
@@ -42,25 +58,27 @@ async fn has_default_timeout(systemd: &Systemd, unit: &str) -> bool {
     matches!((own, default), (Ok(own), Ok(default)) if own.get("TimeoutStopUSec") == default)
 }
 
-/// Returns once the processes that a unit has now have done nothing for a while. It never returns
-/// after they have ended, so it cannot take their successors for them.
-pub fn until_motionless(unit: &str) -> impl Future<Output = ()> + use<> {
+/// Returns once the listed processes have done nothing for a while. It never returns after those
+/// that are listed now have ended, so it cannot take their successors for them.
+pub fn until_motionless(
+    list: impl Fn() -> Result<Vec<i32>, ReadError>,
+) -> impl Future<Output = ()> {
     const PERIOD: Duration = Duration::from_secs(10);
     const MAX_CPU_MS: u64 = 200;
 
-    let pids = proc::in_unit(unit).unwrap_or_default();
+    let original = list().unwrap_or_default();
     let read = move || {
-        let alive = proc::existing(&pids)
-            .ok()?
-            .iter()
-            .filter(|p| p.is_running())
-            .count();
+        // A script may save its data through a new child.
+        let mut alive = proc::existing(&list().ok()?).ok()?;
+        alive.retain(proc::Process::is_running);
+        let pids = Vec::from_iter(alive.iter().map(|process| process.pid));
         let counters = usage::Counters::of(&pids).ok()?;
         let threads = usage::threads(&pids).ok()?;
 
         // A thread that waits for a slow disk is still saving data.
         let is_waiting = threads.iter().all(|t| t.wait != usage::Wait::Running);
-        (alive > 0 && is_waiting).then_some(((alive, counters.disk_bytes), counters.cpu_ms))
+        let is_same = pids.iter().any(|pid| original.contains(pid));
+        (is_same && is_waiting).then_some(((pids, counters.disk_bytes), counters.cpu_ms))
     };
 
     async move {
@@ -77,7 +95,7 @@ pub fn until_motionless(unit: &str) -> impl Future<Output = ()> + use<> {
     }
 }
 
-/// Returns once those processes have neither read nor written for much longer, however busy they are.
+/// Returns once a unit's processes have neither read nor written for much longer, however busy they are.
 /// A program whose event loop spins never gets to its signal handler.
 async fn until_fruitless(unit: &str) {
     const PERIOD: Duration = Duration::from_secs(30);
