@@ -24,7 +24,7 @@ pub(crate) const NAMES: [&str; 10] = [
 ];
 
 /// The fields of `incident`.
-pub(crate) const INCIDENT_FIELDS: [&str; 22] = [
+pub(crate) const INCIDENT_FIELDS: [&str; 23] = [
     "id",
     "host",
     "environment",
@@ -47,6 +47,7 @@ pub(crate) const INCIDENT_FIELDS: [&str; 22] = [
     "top_consumers",
     "failed_playbooks",
     "failed_tags",
+    "learned_actions",
 ];
 
 /// The longest regular expression once compiled, in bytes.

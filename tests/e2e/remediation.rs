@@ -18,4 +18,5 @@ mod requirements;
 mod runbooks;
 mod safety;
 mod scripts;
+mod standing;
 mod transient_units;

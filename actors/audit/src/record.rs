@@ -147,6 +147,7 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
         approval_required: matches!(report.mode, Mode::Approved { .. }) || approval_requested,
         proposed_by: proposed.map(|p| p.by.clone()),
         approved_by: agreed,
+        standing_approval: plan.and_then(|p| p.standing_approval.clone()),
         plan_digest: plan.and_then(|p| p.digest().ok()).map(|d| d.to_string()),
         earlier_steps: decision.map_or(vec![], |d| d.earlier_steps().to_vec()),
     }

@@ -3,6 +3,9 @@
 mod deploys;
 mod history;
 mod outages;
+mod repeats;
+
+pub use repeats::{REPEAT_PERIOD, most_paged};
 
 use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
@@ -70,6 +73,8 @@ pub struct Collector {
     incidents: HashMap<IncidentId, Incident>,
     /// The groups of the approval requests that have no response yet.
     requests: HashMap<String, Groups>,
+    /// The incidents whose remedy has a standing approval since.
+    settled: BTreeSet<IncidentId>,
     /// The host-weeks in each period.
     observed: BTreeMap<String, f64>,
     /// For each incident in `observe` mode, whether a run would have started unattended.
@@ -179,6 +184,11 @@ impl Collector {
             resolve_seconds: (outcome.status == S::Success).then_some(record.duration_seconds),
         };
         self.incidents.insert(record.incident_id.clone(), incident);
+    }
+
+    /// Notes the incidents whose remedy has a standing approval since. Call it before the histories are added.
+    pub fn settle(&mut self, incidents: BTreeSet<IncidentId>) {
+        self.settled = incidents;
     }
 
     fn add_approval(&mut self, body: &Value, at: Timestamp) {

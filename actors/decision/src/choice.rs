@@ -133,6 +133,7 @@ struct Chooser<'a, O> {
 impl<'a, O: Observer> Chooser<'a, O> {
     /// Returns the first remedy that passes, with the index of its row, or else an escalation.
     async fn choose(&mut self) -> Result<(Choice<'a>, Option<usize>), O::Error> {
+        let mut learned = None;
         for (at, row) in TABLE.iter().enumerate() {
             if !self.situation.shows(row.fault) {
                 continue;
@@ -144,9 +145,24 @@ impl<'a, O: Observer> Chooser<'a, O> {
                 }
                 _ => Box::pin(self.try_row(row)).await,
             };
-            if let Some(choice) = choice {
-                return Ok((choice, Some(at)));
+            let Some(choice) = choice else {
+                continue;
+            };
+
+            // A person may only have been faster than Hale, which is no reason to wake one now.
+            let is_unattended = choice.decision.route == Route::Execute;
+            let earlier = &self.situation.incident.earlier_fix;
+            let has_tried = earlier.iter().any(|fix| fix.has_tried);
+            if row.fault == Fault::Repeated && !is_unattended && !has_tried {
+                learned = Some((choice, Some(at)));
+                continue;
             }
+            return Ok(learned
+                .filter(|_| !is_unattended)
+                .unwrap_or((choice, Some(at))));
+        }
+        if let Some(learned) = learned {
+            return Ok(learned);
         }
 
         // A remedy that only an operator can release says more than one that does not apply.
@@ -185,7 +201,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
             let Some(mut choice) = self.weigh(playbook, &probed).await else {
                 continue;
             };
-            choice.is_one_of_many = row.fault == Fault::FullDisk
+            choice.is_one_of_many = matches!(row.fault, Fault::FullDisk | Fault::Repeated)
                 || matches!(playbook.remedy, Remedy::Repair | Remedy::UnattendedRepair);
 
             // The gates may already show that a repair cannot run alone, which spares its checks.

@@ -11,7 +11,9 @@ pub(crate) use measurement::readings;
 
 use crate::catalogue::Entry;
 use crate::ranking::{Candidate, Ranking, features};
-use hale_model::ledger::History;
+use hale_model::decision::Citation;
+use hale_model::learned::{Evidence, LEARNED_PLAYBOOK};
+use hale_model::ledger::{History, Standing};
 use hale_model::{Confidence, Decision, Incident, Match, Route, SeriesKey, Share};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +65,9 @@ pub struct Policy {
     pub unverified: BTreeSet<SeriesKey>,
     /// Whether the service has health checks and all of them pass.
     pub checks_pass: bool,
+    /// The playbook's standing approvals that apply on this host.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub standing: Vec<Standing>,
 }
 
 impl Default for Policy {
@@ -82,6 +87,7 @@ impl Default for Policy {
             needs_measurement: false,
             unverified: BTreeSet::new(),
             checks_pass: false,
+            standing: vec![],
         }
     }
 }
@@ -201,10 +207,33 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         guard_gates: vec![],
         grounds: None,
         remarks: vec![],
+        standing: None,
         took_us: 0,
     };
     decision.settle();
     decision
+}
+
+/// Cites the standing approval of the chosen remedy. A learned fix needs one to run unattended.
+pub(crate) fn apply_standing(decision: &mut Decision, incident: &Incident, policy: &Policy) {
+    let Some(playbook) = decision.chosen().map(|chosen| chosen.playbook.clone()) else {
+        return;
+    };
+    let actions = incident.actions_of(&playbook);
+    let is_same_outage = |one: &Standing| one.terms.evidence.explains(&Evidence::of(incident));
+    let covering = policy
+        .standing
+        .iter()
+        .filter(|one| one.terms.actions == actions);
+    match covering.max_by_key(|one| is_same_outage(one)) {
+        Some(standing) => decision.cite(Citation {
+            id: standing.id.clone(),
+            by: standing.by(),
+            is_same_outage: is_same_outage(standing),
+        }),
+        None if playbook.as_str() == LEARNED_PLAYBOOK => decision.object(gates::learned()),
+        None => {}
+    }
 }
 
 /// Returns the best candidates, then those that fell behind them only because programs are missing.

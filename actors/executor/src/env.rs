@@ -117,6 +117,7 @@ pub fn of_incident(incident: &Incident) -> Value {
             "count": e.count, "origin": e.origin, "labels": e.labels(),
         })).collect::<Vec<_>>(),
         "top_consumers": incident.top_consumers,
+        "learned_actions": Vec::from_iter(incident.learned_actions().iter().map(ToString::to_string)),
     })
 }
 

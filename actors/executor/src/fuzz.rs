@@ -48,6 +48,7 @@ fn intent() -> JournalRecord {
         idempotent: true,
         targets: None,
         proposed: None,
+        standing_approval: None,
     };
     JournalRecord::Intent(Box::new(journal::Intent {
         actor: None,

@@ -83,6 +83,8 @@ pub struct Permit {
     pub has_extended_repairs: bool,
     /// Whether the playbook may run unattended on the service.
     pub may_restart: bool,
+    /// Whether it could with a standing approval.
+    pub may_stand: bool,
 }
 
 /// The queries that the guards send to the node.
@@ -119,6 +121,7 @@ impl Ports {
             is_trusted: true,
             has_extended_repairs: true,
             may_restart: true,
+            may_stand: true,
         };
         Self {
             permit: port(move |_| async move { permit }),

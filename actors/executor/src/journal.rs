@@ -433,6 +433,7 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         top_consumers: vec![],
         signature: lease.plan_digest,
         recurrence_30d: 0,
+        earlier_fix: None,
     };
     let reason = format!(
         "the node holds a lease for run {} of {}, but has no journal for it; its changes are \

@@ -51,6 +51,7 @@ pub fn of(
         idempotent: playbook.idempotent,
         targets: None,
         proposed: None,
+        standing_approval: None,
     }
 }
 

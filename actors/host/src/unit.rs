@@ -3,6 +3,7 @@
 pub mod attribution;
 pub mod forbidden_restart;
 pub mod intentionally_stopped;
+pub mod jobs;
 pub mod last_run;
 pub mod managers;
 pub mod propagation;

@@ -32,6 +32,7 @@ const MIN_QUOTE_BYTES: usize = 32;
 const MAX_NEXT_STEPS: usize = 3;
 const MAX_COMMAND_BYTES: usize = 300;
 const MAX_EFFECT_BYTES: usize = 200;
+const ALWAYS: &str = "--always";
 
 /// An incident in plain words. Each text is one redacted line, whose wording may change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -81,6 +82,19 @@ impl NextStep {
         )
     }
 
+    /// Returns the command that approves a request, or those of an alert, for good.
+    pub fn always(request: &str) -> Self {
+        Self::new(
+            format!("hale approve {request} {ALWAYS}"),
+            "if it works, Hale does this alone from then on",
+        )
+    }
+
+    /// Returns whether it is such a command.
+    pub fn is_always(&self) -> bool {
+        self.command.ends_with(ALWAYS)
+    }
+
     /// Returns the step with its command in backticks.
     pub fn quoted(&self) -> String {
         format!("`{}` ({})", self.command, self.effect)
@@ -122,6 +136,8 @@ impl Briefing {
             briefing.is_over = true;
         }
         let is_current = ended_at.is_none() && !activity.is_success();
+        let earlier = incident.earlier_fix.iter().filter(|_| is_current);
+        briefing.cause.extend(earlier.map(|fix| fix.line()));
         briefing.affects = fault::affects(incident, &briefing, is_current);
         if let Some(service) = incident
             .service
@@ -235,6 +251,38 @@ impl Briefing {
             next: activity.next(),
             ..Self::default()
         }
+    }
+
+    /// Says how an outage ended that Hale did not fix.
+    #[must_use]
+    pub fn with_resolution(mut self, resolution: &crate::learned::Resolution) -> Self {
+        if self.is_over {
+            let action = self.action.trim_end_matches(activity::ENDED_SINCE);
+            self.action = format!("{action}; it {}", resolution.account());
+        }
+        self.bounded()
+    }
+
+    /// Quotes the last commands of an outage, and says how they become a runbook.
+    #[must_use]
+    pub fn with_commands(
+        mut self,
+        id: &IncidentId,
+        resolution: &crate::learned::Resolution,
+    ) -> Self {
+        let room = MAX_LINES_PER_ROW.saturating_sub(self.changes.len());
+        let omitted = resolution.commands.len().saturating_sub(room);
+        for command in &resolution.commands[omitted..] {
+            let at = crate::human::clock(command.at);
+            self.changes
+                .push(format!("{at} {} ran `{}` (sudo)", command.by, command.text));
+        }
+        if !resolution.commands.is_empty() {
+            let draft = format!("hale playbook new NAME --from-incident {id}");
+            self.next
+                .push(NextStep::new(draft, "drafts a runbook from these commands"));
+        }
+        self.bounded()
     }
 
     /// Names the deliberate act that an earlier request found, in place of a vaguer cause.

@@ -1,7 +1,9 @@
 //! The result of matching an incident to playbooks: candidates, confidence, gates and route.
 
 mod rationale;
+mod standing;
 mod step;
+pub use standing::{Citation, LEARNED_GATE};
 pub use step::{MAX_STEPS, Step, StepResult};
 
 use crate::id::{Fence, IncidentId, PlaybookName};
@@ -410,6 +412,9 @@ pub struct Decision {
     /// What the choice rested on. Absent in the decisions of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grounds: Option<Grounds>,
+    /// The standing approval that covers the chosen playbook.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing: Option<Box<Citation>>,
     /// The time from the incident to this decision, in microseconds.
     pub took_us: u64,
 }

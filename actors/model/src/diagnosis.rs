@@ -123,6 +123,9 @@ pub struct Diagnosis {
     pub changes: Option<Vec<Change>>,
     /// The holders of exhausted resources, or `None` if they could not be read.
     pub holders: Option<Vec<Consumer>>,
+    /// What ended the last outage with this evidence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_fix: Option<Box<crate::learned::EarlierFix>>,
 }
 
 impl Diagnosis {
@@ -149,6 +152,9 @@ impl Diagnosis {
         if is_failing || incident.cause.is_none() {
             incident.cause.clone_from(&self.cause);
             incident.cause_kind = self.kind.filter(|_| self.cause.is_some());
+        }
+        if is_failing || self.earlier_fix.is_some() {
+            incident.earlier_fix.clone_from(&self.earlier_fix);
         }
         if let Some(changes) = &self.changes
             && (is_failing || !changes.is_empty())

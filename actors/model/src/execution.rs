@@ -59,6 +59,9 @@ pub struct Plan {
     /// Present if the run was proposed through the API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposed: Option<Box<Proposed>>,
+    /// The standing approval under which it runs unattended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing_approval: Option<crate::ApprovalId>,
 }
 
 /// The origin of a run that only someone other than its proposer can approve.

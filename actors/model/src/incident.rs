@@ -113,6 +113,9 @@ pub struct Incident {
     /// failed or slow requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<TraceEvidence>,
+    /// What ended the last outage of this service with the same evidence, on any host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_fix: Option<Box<crate::learned::EarlierFix>>,
     /// A digest of the service, metrics and templates. Recurrences have the same signature.
     pub signature: Digest,
     /// The number of incidents with this signature in the previous 30 days.
@@ -128,6 +131,19 @@ impl Incident {
         let names = self.tags.get(FAILED_PLAYBOOKS_TAG).into_iter();
         let names = names.flat_map(|names| names.split_whitespace());
         names.filter_map(|name| name.parse().ok())
+    }
+
+    /// Returns the actions that ended the same outage before.
+    pub fn learned_actions(&self) -> &[crate::learned::Action] {
+        self.earlier_fix.as_ref().map_or(&[], |fix| &fix.actions)
+    }
+
+    /// Returns what a playbook would repeat of them, which a standing approval is bound to.
+    pub fn actions_of(&self, playbook: &crate::PlaybookName) -> &[crate::learned::Action] {
+        match playbook.as_str() == crate::learned::LEARNED_PLAYBOOK {
+            true => self.learned_actions(),
+            false => &[],
+        }
     }
 
     /// Returns the most severe anomaly.

@@ -13,6 +13,7 @@ mod policy;
 mod publication;
 mod refusal;
 mod rollout;
+mod standing;
 mod token_terms;
 
 pub use archive::Receipt;
@@ -29,6 +30,7 @@ pub use publication::{
 };
 pub use refusal::{LedgerError, Refusal};
 pub use rollout::{ROLLOUT_TURN, RolloutClaim, TrialVerdict};
+pub use standing::{Always, Approver, STANDING_ENDED, Standing, StandingRun, StandingState};
 pub use token_terms::{HostPattern, InvalidPattern, MAX_HOST_PATTERNS, Replacement, TokenTerms};
 
 use crate::chain::Entry;

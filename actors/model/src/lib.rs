@@ -32,6 +32,7 @@ pub mod human;
 pub mod id;
 pub mod incident;
 pub mod labels;
+pub mod learned;
 pub mod ledger;
 pub mod log_meaning;
 pub mod map;

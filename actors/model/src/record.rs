@@ -124,6 +124,9 @@ pub struct DecisionSummary {
     pub proposed_by: Option<String>,
     /// The operator who approved or started the run.
     pub approved_by: Option<String>,
+    /// The standing approval under which the run was unattended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing_approval: Option<crate::ApprovalId>,
     /// The digest of the plan that was run.
     pub plan_digest: Option<String>,
     /// The earlier runs for the same outage, oldest first.

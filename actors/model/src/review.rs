@@ -50,6 +50,9 @@ pub struct Review {
     pub reasons: Reasons,
     /// The incident and the request in plain words, at the time of the request.
     pub briefing: Option<Briefing>,
+    /// What a standing approval would be for. Absent for a manual run, and if the node is older than 0.14.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub always: Option<crate::ledger::Always>,
 }
 
 /// One step of a plan.
@@ -78,6 +81,11 @@ impl Review {
             review.reasons.add(&approval.rationale);
         }
         review
+    }
+
+    /// Returns whether the request can be approved with `--always`.
+    pub fn may_stand(&self) -> bool {
+        self.always.iter().any(|terms| terms.obstacle.is_none())
     }
 
     fn parse(approval: &Approval) -> Self {
@@ -241,6 +249,10 @@ pub fn visible(code: &str) -> String {
 
 fn effect_on_unit(action: &Value) -> Option<String> {
     let operation = action["operation"].as_str()?;
+    if operation == "as_listed" {
+        let listed = action["names"].as_array()?.iter().map(text);
+        return Some(format!("will {}", Vec::from_iter(listed).join(", then ")));
+    }
     let controls = matches!(action["type"].as_str()?, "service" | "systemd_unit")
         && matches!(operation, "start" | "stop" | "restart" | "reload");
     let unit = action

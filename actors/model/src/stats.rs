@@ -91,6 +91,88 @@ pub struct Outages {
     pub by_cause: BTreeMap<String, OutageCount>,
     /// The outages by the service in which they began.
     pub by_service: BTreeMap<String, OutageCount>,
+    /// How many of the first and of the repeated outages Hale fixed alone.
+    #[serde(default)]
+    pub autonomy: Autonomy,
+    /// The same by the first day of each period.
+    #[serde(default)]
+    pub autonomy_by_period: BTreeMap<String, Autonomy>,
+    /// Up to 5 outages that woke people most often, and may do so again.
+    #[serde(default)]
+    pub most_paged: Vec<PagedOutage>,
+}
+
+/// The outages that have ended, by whether they had occurred in the 30 days before.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "OutageAutonomy")]
+pub struct Autonomy {
+    /// Those that had not.
+    pub first: FixedShare,
+    /// Those that had, on any host.
+    pub repeated: FixedShare,
+}
+
+/// A number of outages, and how many of them Hale fixed alone.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FixedShare {
+    /// The outages.
+    pub outages: u64,
+    /// Those that Hale fixed alone.
+    pub fixed_alone: u64,
+}
+
+impl std::fmt::Display for FixedShare {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (self.fixed_alone, self.outages) {
+            (_, 0) => f.write_str("-"),
+            (alone, all) => {
+                let percent = 100.0 * alone as f64 / all as f64;
+                write!(f, "{alone} of {all} ({percent:.0} %)")
+            }
+        }
+    }
+}
+
+/// An outage with all of its repetitions that woke a person.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PagedOutage {
+    /// The service in which it began, or `(host)`.
+    pub service: String,
+    /// Its cause, as a clause.
+    pub cause: String,
+    /// How often it woke a person.
+    pub times: u64,
+    /// Its latest incident.
+    pub latest: crate::IncidentId,
+    /// What would end that.
+    pub step: NextMeasure,
+    /// That step as an instruction, with its command.
+    pub advice: String,
+}
+
+impl PagedOutage {
+    /// Returns it as one line.
+    pub fn line(&self) -> String {
+        let times = crate::human::many(self.times, "time", "times");
+        format!(
+            "{}, {times} ({}): {}",
+            self.service, self.cause, self.advice
+        )
+    }
+}
+
+/// What lets Hale fix an outage alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NextMeasure {
+    /// A check of the service.
+    Check,
+    /// An approval with `--always`.
+    StandingApproval,
+    /// A playbook of the team's own.
+    Runbook,
+    /// A setting, because the service was stopped on purpose.
+    Setting,
 }
 
 /// A number of outages, and their duration.

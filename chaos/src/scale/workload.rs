@@ -194,5 +194,6 @@ fn incident(host: &HostName, at: Timestamp, number: u32) -> Incident {
         top_consumers: vec![],
         signature: Digest::ZERO,
         recurrence_30d: 0,
+        earlier_fix: None,
     }
 }

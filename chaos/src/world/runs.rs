@@ -72,6 +72,7 @@ impl World {
             top_consumers: vec![],
             signature: Digest::ZERO,
             recurrence_30d: 0,
+            earlier_fix: None,
         }
     }
 

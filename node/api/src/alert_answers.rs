@@ -28,6 +28,9 @@ pub struct AlertAnswerRequest {
     #[serde(default)]
     #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
+    /// Makes an approval a standing one: once this run has worked, its remedy runs unattended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub always: bool,
 }
 
 /// The results of answering an alert's requests. Some may have failed.
@@ -50,6 +53,9 @@ pub struct AlertAnswer {
     pub state: Option<ApprovalState>,
     /// Why the answer failed.
     pub error: Option<ErrorView>,
+    /// The standing approval that has begun with the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing: Option<hale_model::ledger::Standing>,
 }
 
 impl AlertAnswerRequest {
@@ -58,6 +64,7 @@ impl AlertAnswerRequest {
             by: self.by.clone(),
             plan_digest,
             reason: self.reason.clone(),
+            always: self.always,
         }
     }
 }
@@ -117,6 +124,10 @@ pub(crate) async fn answer(c: Call, approve: bool) -> Reply<AlertAnswers> {
             approval: id.clone(),
             host: member.map(|member| member.host.clone()),
             state: answered.as_ref().ok().map(|view| view.state),
+            standing: answered
+                .as_ref()
+                .ok()
+                .and_then(|view| view.standing.clone()),
             error: answered.err().map(Into::into),
         });
     }

@@ -20,7 +20,7 @@ use crate::response::{
 use crate::response::{ClusterSummary, Fleet, IncidentMatches, Incidents, Progress};
 use async_trait::async_trait;
 use hale_audit::log::Filter;
-use hale_model::ledger::{Lease, Note, SharedLease, Window};
+use hale_model::ledger::{Lease, Note, SharedLease, Standing, Window};
 use hale_model::stats::Stats;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey, ServiceName};
 use std::time::Duration;
@@ -46,6 +46,7 @@ pub trait Backend:
     + ClusterBackend
     + TokenBackend
     + NoteBackend
+    + StandingBackend
     + BudgetBackend
     + Identities
     + Notifications
@@ -306,6 +307,16 @@ pub trait NoteBackend {
 
     /// Closes the note that an incident opened, and returns it.
     async fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note>;
+}
+
+/// Standing approvals.
+#[async_trait]
+pub trait StandingBackend {
+    /// Lists them: active ones first, then the newest first.
+    async fn standing_approvals(&self, consistency: Consistency) -> Reply<Vec<Standing>>;
+
+    /// Revokes one, and returns it.
+    async fn revoke_standing(&self, id: ApprovalId, request: ByRequest) -> Reply<Standing>;
 }
 
 /// Leases, and the budgets that limit them.

@@ -21,7 +21,7 @@ use crate::call::Call;
 use crate::problem::Problem;
 use crate::request::{AnswerRequest, BaselineQuery, ProposeRequest, RunRequest};
 use crate::response::envelopes::{
-    Approvals, Baselines, Executions, Findings, Hosts, Leases, Notes, Playbooks,
+    Approvals, Baselines, Executions, Findings, Hosts, Leases, Notes, Playbooks, StandingApprovals,
 };
 use crate::response::{
     ApprovalView, Excluded, FactsView, IncidentView, RunView, SeriesView, States, Why,
@@ -209,6 +209,23 @@ pub(crate) async fn notes(c: Call) -> Reply<Notes> {
     let mut notes = c.backend().notes(c.consistency()).await?;
     notes.retain(|note| c.sees(&note.host, note.service.as_ref()));
     Ok(Notes { notes })
+}
+
+pub(crate) async fn standing_approvals(c: Call) -> Reply<StandingApprovals> {
+    let mut all = c.backend().standing_approvals(c.consistency()).await?;
+
+    // One that began on another host may act on the caller's too.
+    let hosts = c.backend().hosts(c.consistency()).await?;
+    all.retain(|one| {
+        let peers = hosts
+            .iter()
+            .filter(|host| host.environment == one.environment);
+        let mut reached = peers.map(|host| &host.host).chain([&one.host]);
+        reached.any(|host| c.sees(host, Some(&one.service)))
+    });
+    Ok(StandingApprovals {
+        standing_approvals: all,
+    })
 }
 
 pub(crate) async fn events(c: Call) -> Reply<Response> {

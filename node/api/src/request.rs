@@ -173,6 +173,9 @@ pub struct AnswerRequest {
     #[serde(default, alias = "comment")]
     #[schemars(length(max = MAX_REASON_BYTES), pattern(rules::LINE))]
     pub reason: String,
+    /// Makes an approval a standing one: once this run has worked, its remedy runs unattended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub always: bool,
 }
 
 /// A request to run a playbook manually.

@@ -350,6 +350,9 @@ pub struct IncidentView {
     /// and its signature is zero.
     #[serde(default)]
     pub recorded: Option<RecordedDetails>,
+    /// What preceded the end of its outage, if Hale did not fix it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resolution: Option<hale_model::learned::Resolution>,
 }
 
 /// An explanation of how an incident was handled.

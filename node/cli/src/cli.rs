@@ -49,6 +49,7 @@ mod saved_login;
 mod scope;
 mod services;
 mod silence;
+mod standing;
 mod stats;
 mod status;
 mod token;
@@ -134,6 +135,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Whoami(_) => login::whoami(&client()?, out).await,
         ClientCommand::Leave(args) => members::leave(args, &client()?, out).await,
         ClientCommand::Remove(args) => members::remove(args, &client()?, out).await,
+        ClientCommand::Standing(args) => standing::run(args, &client()?, out).await,
         ClientCommand::Note(command) => note::run(command, &client()?, out).await,
         ClientCommand::Budget(command) => budget::run(command, &client()?, out).await,
         ClientCommand::Backup(args) => backup::run(args, &client()?, out).await,

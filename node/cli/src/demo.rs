@@ -11,6 +11,7 @@ mod outcome;
 mod ports;
 mod postgres;
 mod screen;
+mod second_time;
 pub(crate) mod service;
 mod story;
 mod summary;
@@ -39,6 +40,8 @@ pub(crate) struct DemoOptions {
     pub(crate) nodes: usize,
     /// Selects the faults whose name or service contains one of these. Empty selects all.
     pub(crate) only: Vec<String>,
+    /// Shows a learned fix and a standing approval in place of the faults.
+    pub(crate) second_time: bool,
 }
 
 /// An error that stops the demo.
@@ -90,7 +93,7 @@ pub(crate) async fn run(options: DemoOptions) -> Result<ExitCode, DemoError> {
     let nodes = options.nodes.max(1);
     screen.title(nodes);
     let work = async {
-        let mut world = World::build(&mut screen, nodes).await?;
+        let mut world = World::build(&mut screen, nodes, options.second_time).await?;
         let outcome = show(&mut world, &mut screen, began, options).await;
         if !matches!(outcome, Ok(ExitCode::SUCCESS)) {
             screen.logs(&world.fleet.logs());
@@ -128,6 +131,12 @@ async fn show(
     options: DemoOptions,
 ) -> Result<ExitCode, DemoError> {
     let formed = forming::form(world, screen).await?;
+    if options.second_time {
+        let story = second_time::show(world, screen).await?;
+        screen.json(&story);
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let mut events = world.holder().api.follow().await?;
     let mut faults = Vec::new();
     for fault in faults::ALL

@@ -1,7 +1,7 @@
 //! Writes to the ledger on behalf of a person.
 
 use hale_api::{ApprovalView, Code, Problem};
-use hale_consensus::ledger::RULES_WITH_USERS;
+use hale_consensus::ledger::{RULES_WITH_STANDING, RULES_WITH_USERS};
 use hale_consensus::{Consensus, Ledger};
 use hale_model::access::{AccessChange, Caller, Method, USER_SCHEMA};
 use hale_model::ledger::{
@@ -87,11 +87,14 @@ pub async fn change_access(
 
 /// Describes a request with the state of its approvals.
 pub fn approval_view(ledger: &Ledger, approval: &Approval) -> ApprovalView {
-    ApprovalView::new(
-        approval,
+    let (votes, needed) = (
         ledger.votes(&approval.id),
         ledger.approvers_needed(approval),
-    )
+    );
+    ApprovalView {
+        standing: ledger.standing_approval(&approval.id).cloned(),
+        ..ApprovalView::new(approval, votes, needed)
+    }
 }
 
 /// Explains that a request was withdrawn, and names the one that replaces it.
@@ -115,13 +118,35 @@ fn withdrawn(ledger: &Ledger, request: &ApprovalView) -> Problem {
     )
 }
 
+/// An answer to a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// The plan must not run.
+    Deny,
+    /// It may run once.
+    Once,
+    /// If it works, it may also run unattended from then on.
+    Always,
+}
+
+impl Choice {
+    /// Returns the answer that these options amount to.
+    pub fn of(approve: bool, is_always: bool) -> Self {
+        match (approve, is_always) {
+            (false, _) => Self::Deny,
+            (true, false) => Self::Once,
+            (true, true) => Self::Always,
+        }
+    }
+}
+
 /// Approves or denies a request. Without a digest, the response is to its current plan.
 pub async fn answer(
     consensus: &Consensus,
     key: &Keypair,
     caller: &Caller,
     id: ApprovalId,
-    approve: bool,
+    choice: Choice,
     plan_digest: Option<Digest>,
     comment: &str,
 ) -> Result<ApprovalView, Problem> {
@@ -135,6 +160,7 @@ pub async fn answer(
     };
     let before = current().await?;
     let plan_digest = plan_digest.unwrap_or(before.plan_digest);
+    let approve = choice != Choice::Deny;
     let mut body = json!({
         "schema": "hale.approval-answer.v1",
         "approval": id,
@@ -150,6 +176,15 @@ pub async fn answer(
             usize::from(before.approvals_needed).saturating_sub(before.approvals.len() + 1);
         body["approvals_missing"] = missing.into();
     }
+    if choice == Choice::Always {
+        // Earlier rules would take the answer for a plain approval.
+        if consensus.read_stale(Ledger::rules) < RULES_WITH_STANDING {
+            let why = "a standing approval needs this release on every node";
+            return Err(Problem::refused(why, "`hale members` shows their versions"));
+        }
+        body["always"] = json!({"scope": caller.scope});
+    }
+
     let command = Command::Answer {
         approval: id.clone(),
         plan_digest,
@@ -166,6 +201,11 @@ pub async fn answer(
         _ => {}
     }
     let after = current().await?;
+    if choice == Choice::Always && after.standing.is_none() {
+        let why = format!("{id} was already approved for one run");
+        return Err(Problem::refused(why, "use --always at the next request"));
+    }
+
     // The ledger drops the plan of a request that has ended.
     Ok(ApprovalView {
         plan: before.plan,

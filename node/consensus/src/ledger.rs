@@ -12,6 +12,7 @@ mod check;
 mod events;
 mod fleet;
 mod grants;
+mod learned;
 mod levels;
 pub mod limits;
 mod maintenance;
@@ -32,6 +33,7 @@ mod roster;
 mod rows;
 mod shared_leases;
 pub mod signals;
+mod standing;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -124,7 +126,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_SHARED_FAULTS;
+pub const RULES: u32 = RULES_WITH_STANDING;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -174,6 +176,8 @@ pub(crate) const RULES_WITH_DELTAS: u32 = 22;
 const RULES_WITH_CONSENT: u32 = 23;
 /// One useless restart of a running service stops that of the hosts that failed at the same time.
 const RULES_WITH_SHARED_FAULTS: u32 = 24;
+/// Adds standing approvals and learned fixes.
+pub const RULES_WITH_STANDING: u32 = 25;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
@@ -196,6 +200,7 @@ pub fn rules_for(command: &Command) -> u32 {
             ..
         } => RULES_WITH_RELAPSES,
         Command::Deploy { .. } => RULES_WITH_DEPLOYS,
+        Command::EndStanding { .. } | Command::Learn { .. } => RULES_WITH_STANDING,
         Command::Trial { .. } => RULES_WITH_URGENCY,
         Command::Replace(_) => RULES_WITH_FLEETS,
         Command::Participation { .. } | Command::ExpireHost { .. } => RULES_WITH_FLEETS,
@@ -245,6 +250,8 @@ pub struct Ledger {
     uncounted: BTreeSet<Fence>,
     /// Keyed by incident signature.
     notes: BTreeMap<Digest, Note>,
+    standing: BTreeMap<ApprovalId, standing::Stored>,
+    learned: BTreeMap<hale_model::IncidentId, hale_model::learned::LearnedFix>,
     /// Maintenance windows by ID.
     windows: BTreeMap<String, Window>,
     outbox: outbox::Outbox,
@@ -303,6 +310,7 @@ impl Ledger {
         };
         for event in outcome.iter().flat_map(|applied| &applied.news) {
             self.follow_trials(index, event);
+            self.follow_request(event);
         }
         outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
     }
@@ -409,6 +417,8 @@ impl Ledger {
             Command::Note { entry } => self.apply_note(entry),
             Command::Maintenance { entry } => self.set_window(entry),
             Command::Deploy { entry } => self.record_deploy(entry),
+            Command::EndStanding { entry } => self.apply_standing_end(entry),
+            Command::Learn { node, fix } => self.learn(node, *fix),
             Command::Outbox { node, change } => self.change_outbox(node, change),
             Command::Notification { entry } => self.apply_notification_entry(entry),
             Command::Publish { entry, texts } => self.publish(entry, texts),

@@ -115,6 +115,9 @@ pub(crate) fn estimated_size(command: &Command) -> usize {
                 editions.iter().map(bytes).sum()
             }
             Command::Checkpoint { note } => note.len(),
+            Command::Learn { fix, .. } => {
+                hale_model::wire::encode(fix).map_or(MAX_BATCH_BYTES, |bytes| bytes.len())
+            }
             Command::Replace(replacement) => replacement.removal.body.len() + 512,
             Command::Signals { change, .. } => {
                 hale_model::wire::encode(change).map_or(MAX_BATCH_BYTES, |bytes| bytes.len())

@@ -17,17 +17,18 @@ fn invalid(message: &str) -> Problem {
     Problem::new(Code::BadRequest, message, "go back and complete the form")
 }
 
-fn chosen_answer(v: &Visit) -> Result<&str, Problem> {
-    let answer = v
-        .params
-        .get("answer")
-        .filter(|word| ["approve", "deny"].contains(word));
-    answer.ok_or_else(|| invalid("the form neither approves nor denies the plan"))
+/// Returns the route's last word, and whether the approval is a standing one.
+fn chosen_answer(v: &Visit) -> Result<(&str, bool), Problem> {
+    match v.params.get("answer") {
+        Some(word @ ("approve" | "deny")) => Ok((word, false)),
+        Some("always") => Ok(("approve", true)),
+        _ => Err(invalid("the form neither approves nor denies the plan")),
+    }
 }
 
 /// Answers the requests that an alert's page showed, and reports each that was refused.
 pub(crate) async fn answer_alert(v: &Visit) -> Answered {
-    let answer = chosen_answer(v)?;
+    let (answer, always) = chosen_answer(v)?;
     let plans: Option<BTreeMap<_, _>> = v
         .params
         .text("plans")
@@ -35,7 +36,7 @@ pub(crate) async fn answer_alert(v: &Visit) -> Answered {
         .map(|plan| plan.split_once('='))
         .collect();
     let plans = plans.ok_or_else(|| invalid("the form does not name the plans that were shown"))?;
-    let body = json!({"plans": plans, "reason": v.params.text("comment")});
+    let body = json!({"plans": plans, "reason": v.params.text("comment"), "always": always});
     let path = format!("/v1/alerts/{}/{answer}", segment(&v.id));
     let answers: AlertAnswers = v.send(Method::POST, &path, body).await?;
     let (mut counts, mut refusals) = (BTreeMap::<&str, u64>::new(), vec![]);
@@ -63,10 +64,10 @@ pub(crate) async fn answer_alert(v: &Visit) -> Answered {
 }
 
 pub(crate) async fn answer(v: &Visit) -> Answered {
-    let answer = chosen_answer(v)?;
+    let (answer, always) = chosen_answer(v)?;
     let plan = v.params.get("plan_digest");
     let plan = plan.ok_or_else(|| invalid("the form does not name the plan that was shown"))?;
-    let body = json!({"plan_digest": plan, "reason": v.params.text("comment")});
+    let body = json!({"plan_digest": plan, "reason": v.params.text("comment"), "always": always});
     let path = format!("/v1/approvals/{}/{answer}", segment(&v.id));
     let approval: ApprovalView = v.send(Method::POST, &path, body).await?;
     let (playbook, host) = (&approval.playbook, &approval.host);
@@ -76,7 +77,10 @@ pub(crate) async fn answer(v: &Visit) -> Answered {
             format!("Recorded approval {given} of {needed}. The plan waits for another approver.")
         }
         ApprovalState::Denied => format!("Denied {playbook} on {host}. Nothing will run."),
-        _ => format!("Approved {playbook} on {host}."),
+        _ => match &approval.standing {
+            Some(one) => format!("Approved {playbook} on {host}. {}", one.outlook()),
+            None => format!("Approved {playbook} on {host}."),
+        },
     }));
     // An approved run is followed on its incident's page. A manual run has none until it ends.
     let is_running = answer == "approve" && !approval.is_pending();
@@ -85,6 +89,12 @@ pub(crate) async fn answer(v: &Visit) -> Answered {
         false => v.url.clone(),
     };
     Ok(Reply::Raw(Redirect::to(&next).into_response()))
+}
+
+pub(crate) async fn revoke_standing(v: &Visit) -> Answered {
+    let path = format!("/v1/standing-approvals/{}", segment(&v.id));
+    v.send::<Value>(Method::DELETE, &path, json!({})).await?;
+    Ok(Reply::Done("Ended the standing approval.".into()))
 }
 
 pub(crate) async fn start_maintenance(v: &Visit) -> Answered {

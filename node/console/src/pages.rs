@@ -4,6 +4,7 @@ pub(crate) mod alerts;
 pub(crate) mod approvals;
 pub(crate) mod audit;
 pub(crate) mod audit_entry;
+pub(crate) mod autonomy;
 pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod dry_run;

@@ -48,7 +48,7 @@ macro_rules! action {
     };
 }
 
-const PAGES: [(&str, Handler); 24] = [
+const PAGES: [(&str, Handler); 25] = [
     ("/ui/", page!(pages::overview::page)),
     ("/ui/alerts", page!(pages::alerts::all)),
     ("/ui/alerts/{id}", action!(pages::alerts::one)),
@@ -58,6 +58,7 @@ const PAGES: [(&str, Handler); 24] = [
     ("/ui/incidents/{id}", page!(pages::incident::page)),
     ("/ui/incidents/{id}/proof", action!(actions::proof)),
     ("/ui/approvals", page!(pages::approvals::page)),
+    ("/ui/autonomy", page!(pages::autonomy::page)),
     ("/ui/risks", page!(pages::risks::page)),
     ("/ui/changes", page!(pages::changes::page)),
     ("/ui/map", page!(pages::map::page)),
@@ -75,12 +76,16 @@ const PAGES: [(&str, Handler); 24] = [
     ("/ui/{*id}", action!(unknown)),
 ];
 
-const FORMS: [(&str, Handler); 12] = [
+const FORMS: [(&str, Handler); 13] = [
     ("/ui/approvals/{id}", action!(actions::answer)),
     ("/ui/maintenance", action!(actions::start_maintenance)),
     (
         "/ui/maintenance/{id}/end",
         action!(actions::end_maintenance),
+    ),
+    (
+        "/ui/autonomy/{id}/revoke",
+        action!(actions::revoke_standing),
     ),
     ("/ui/freeze", action!(actions::freeze)),
     ("/ui/thaw", action!(actions::thaw)),

@@ -37,6 +37,7 @@ mod risks;
 mod run_permission;
 mod services;
 mod sources;
+mod standing;
 mod status;
 mod tokens;
 mod views;

@@ -5,4 +5,5 @@ mod forecast;
 pub mod levels;
 pub(super) mod promotion;
 pub(super) mod shadow;
+mod standing;
 pub mod unattended;

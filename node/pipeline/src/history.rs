@@ -4,8 +4,10 @@ mod runs;
 
 use hale_model::execution::Mode;
 use hale_model::history::{
-    AnnouncedPage, Approved, HostHistory, IncidentSummary, MIN_OUTAGE, ObservedPeriod, Restriction,
+    AnnouncedPage, Approved, Harm, HostHistory, IncidentSummary, MIN_OUTAGE, ObservedPeriod,
+    Restriction,
 };
+use hale_model::learned::Resolution;
 use hale_model::notify::Notice;
 use hale_model::risk::WatchedRisk;
 use hale_model::sync::lock;
@@ -112,7 +114,9 @@ impl History {
         {
             harm.fixed_with = Some(other.id.clone());
         }
-        let is_unexplained = has_ended && is_outage && run.is_none();
+        // A person may step in right after a run has failed.
+        let is_unexplained =
+            has_ended && is_outage && run.is_none_or(|id| state.runs.has_failed(id));
         let summary = IncidentSummary {
             harm,
             approved: known.and_then(|known| known.approved.clone()),
@@ -175,25 +179,23 @@ impl History {
         self.change(&incident.id, |summary| summary.harm.note_cause(incident));
     }
 
-    /// Says how a person last ended an outage of this service with the same cause.
-    pub(super) fn earlier_fix(&self, id: &IncidentId) -> Option<String> {
-        let state = lock(&self.state);
-        let own = state.incidents.get(id)?;
-        own.harm.cause.as_ref()?;
-        // What was done during this incident has evidently not fixed it.
-        let mut alike = state
-            .incidents
-            .values()
-            .rev()
-            .filter(|i| i.id != own.id)
-            .filter(|i| i.service == own.service && i.harm.cause == own.harm.cause);
-        alike.find_map(|i| {
-            Some(format!(
-                "on {}, a person fixed this: {}",
-                human::utc(i.opened_at),
-                i.harm.manual_fix.as_ref()?
-            ))
-        })
+    pub(super) fn harm(&self, id: &IncidentId) -> Option<Harm> {
+        Some(lock(&self.state).incidents.get(id)?.harm.clone())
+    }
+
+    /// Returns how an incident's outage ended, if Hale did not fix it.
+    pub fn resolution(&self, id: &IncidentId) -> Option<Resolution> {
+        self.harm(id)?.resolution
+    }
+
+    /// Returns whether a run was changing the host at a time.
+    pub(super) fn was_acting(&self, at: Timestamp) -> bool {
+        lock(&self.state).runs.was_acting(at)
+    }
+
+    /// Returns whether a run has changed the host for an incident.
+    pub(super) fn has_acted_for(&self, id: &IncidentId) -> bool {
+        lock(&self.state).runs.has_acted_for(id)
     }
 
     /// Returns the risks of each service that has been examined.

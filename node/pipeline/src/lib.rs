@@ -13,11 +13,11 @@ pub mod fuzz;
 mod history;
 mod intervention;
 pub(crate) mod known_good;
+mod learning;
 mod ledger_events;
 pub mod library;
 mod liveness;
 mod maintenance;
-mod manual_fix;
 pub mod map;
 mod notes;
 mod notify;
@@ -159,6 +159,7 @@ struct Context {
     deploys: deploys::Book,
     announcements: std::sync::Mutex<terminals::Announcements>,
     shadow: ShadowTracker,
+    learning: learning::Learning,
     relapses: relapses::Relapses,
     resolving: resolving::Resolving,
     known_good: KnownGood,
@@ -210,6 +211,7 @@ impl Pipeline {
             slots: slots.clone(),
             notifier: notifier.clone(),
             shadow: ShadowTracker::default(),
+            learning: learning::Learning::default(),
             relapses: relapses::Relapses::default(),
             resolving: resolving::Resolving::default(),
             senders: senders::Senders::default(),

@@ -267,7 +267,7 @@ impl Context {
                     if is_useless_fix && self.notifier.held_by(&notice).is_none() {
                         notice.detail.harm = Detail::REVISION.into();
                     }
-                    self.recall_manual_fix(&incident, &mut notice);
+                    self.add_resolution(&incident, &mut notice);
                     if notice.is_page() && !notice.detail.is_quiet {
                         if let Some(stage) = self.notifier.held_by(&notice) {
                             self.publish(timeline::withheld(

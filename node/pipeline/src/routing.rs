@@ -94,7 +94,7 @@ impl Context {
             Change::Closed(i, _) | Change::Resolved(i) => (i, None),
         };
         if self.deps.history.observe(incident) && !matches!(change, Change::Closed(..)) {
-            tokio::spawn(Arc::clone(&self).note_manual_fix(incident.clone()));
+            self.note_resolution(incident.clone());
         }
         (self.slots.baseline).send(hale_baseline::actor::Message::Outage(outage(&change)));
         if let Change::Opened(_) = &change {
@@ -191,6 +191,8 @@ impl Context {
             mut decision,
         } = decided;
         self.deps.history.note_cause(&incident);
+        self.note_evidence(&incident, true);
+        self.end_relapsed_standing(&incident, &decision);
         self.known_good.peers.annotate(&mut incident);
 
         // The lock keeps a reload from reaching the executor between this test and the decision.

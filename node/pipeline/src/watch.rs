@@ -335,6 +335,7 @@ fn expand(
         top_consumers: vec![],
         signature: Digest::of(format!("{host}\n{key}").as_bytes()),
         recurrence_30d: 0,
+        earlier_fix: None,
     }
 }
 

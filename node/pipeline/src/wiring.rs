@@ -149,6 +149,9 @@ impl Context {
                 response = self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await;
             }
         }
+        if let Some(measurement) = &mut response {
+            self.recall_fix(incident, measurement);
+        }
         if let Some(measurement) = response.clone() {
             let measured = hale_decision::paging::Event::Measured(Box::new(measurement));
             self.paging.on(&id, measured);

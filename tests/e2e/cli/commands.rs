@@ -186,6 +186,7 @@ fn the_json_flag_makes_every_command_print_json() {
         &["incidents"],
         &["incidents", "--state", "all"],
         &["approve"],
+        &["standing"],
         &["leases"],
         &["playbook", "ls"],
         &["playbook", "show", "tmp_cleanup"],
@@ -518,6 +519,21 @@ fn processes_with(text: &str) -> Vec<String> {
         .map(|l| String::from_utf8_lossy(&l).replace('\0', " "))
         .filter(|l| l.contains(text))
         .collect()
+}
+
+#[test]
+fn a_fix_by_hand_is_offered_on_a_second_host_and_runs_alone_on_a_third() {
+    let scratch = Scratch::new();
+    let mut command = hale_command(&["demo", "--second-time", "--json"]);
+    command.env("TMPDIR", scratch.dir());
+    let report = run(&mut command, DEMO_TIMEOUT).succeeded().json();
+
+    let first = report["first"].as_str().unwrap();
+    assert!(first.ends_with("after rates was restarted"), "{first}");
+    assert_eq!(report["second"], "will restart rates");
+    let runs = report["standing_approval"]["runs"].as_array().unwrap();
+    assert_ne!(runs[0]["host"], runs[1]["host"]);
+    assert_eq!(runs[1]["outcome"], "success");
 }
 
 #[test]

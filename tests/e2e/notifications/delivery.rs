@@ -418,6 +418,33 @@ fn a_request_that_is_too_long_for_slack_arrives_shorter_and_can_be_approved() {
 }
 
 #[test]
+fn a_request_can_be_approved_for_good_in_slack() {
+    let (receivers, scratch) = (Receivers::start(), Scratch::new());
+    let broken = scratch.text_path("echo.broken");
+    Playbook::of("echo_revive", "echo")
+        .step(command("repair", &["/bin/rm", "-f", &broken]))
+        .verify(check("repaired", "steps.repair.exit == 0"))
+        .write(&scratch);
+    let config = format!("[decision.autonomy]\nnew = \"ask\"\n{}", receivers.config());
+    let mut scene = Scene::prepare("echo", scratch, &config, "");
+    scene.node.start_again();
+    scene.learn();
+    scene.service.break_it();
+
+    let request = wait_for("the request", 2 * SETTLE_TIMEOUT, || {
+        receivers.accepted(POST_MESSAGE, "Approve always").pop()
+    });
+    wait_until("Slack is connected", WAIT_TIMEOUT, || {
+        receivers.connections() == 1
+    });
+    receivers.click("UADA", &request, "Approve always");
+    wait_until("ada's approval stands", WAIT_TIMEOUT, || {
+        let listed = &scene.node.get("/v1/standing-approvals")["standing_approvals"][0];
+        listed["state"] == "active" && listed["approvers"][0]["name"] == "ada"
+    });
+}
+
+#[test]
 fn a_page_that_pagerduty_refuses_shows_why_and_is_sent_with_the_corrected_key() {
     let (receivers, keys) = (Receivers::start(), Scratch::new());
     let file = keys.write("key", format!("wrong-{SECRET}"));

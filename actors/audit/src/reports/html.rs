@@ -213,6 +213,17 @@ pub fn outage_page(
                     p.notice { (human::many(stats.silent.len() as u64, "host", "hosts")) " did not respond, so outages may be missing." }
                 }
                 @for (_, title, rows) in outages::tables(all) { (outage_table(title, &rows, all.total.count)) }
+                @if !all.autonomy_by_period.is_empty() {
+                    h2 { "Fixed alone" }
+                    table {
+                        tr { td {} th.number { "First outages" } th.number { "Repeated outages" } }
+                        @for (period, shares) in outages::shares(all) {
+                            tr { td { (period) } td.number { (shares.first) } td.number { (shares.repeated) } }
+                        }
+                    }
+                }
+                @if !all.most_paged.is_empty() { h2 { "What woke people most often" } }
+                @for outage in &all.most_paged { p { (outage.line()) } }
                 @if !stats.suggestions.is_empty() { h2 { "Requests that were always approved" } }
                 @for suggestion in stats.suggestions.iter().take(outages::MAX_ROWS) {
                     p { (outages::advice(suggestion)) }

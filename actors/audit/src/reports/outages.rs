@@ -3,12 +3,14 @@
 pub use super::html::outage_page as page;
 
 use hale_model::human::{count, many, span};
-use hale_model::stats::{OutageCount, Outages, Suggestion};
+use hale_model::stats::{Autonomy, OutageCount, Outages, Suggestion};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How many causes, services and suggestions are shown.
 pub const MAX_ROWS: usize = 5;
+/// How many periods the trend shows.
+const MAX_PERIODS: usize = 8;
 
 /// The rows of a table.
 pub type Rows<'a> = Vec<(&'a str, OutageCount)>;
@@ -81,6 +83,20 @@ pub fn tables(all: &Outages) -> Vec<(&'static str, &'static str, Rows<'_>)> {
         !rows.is_empty()
     });
     tables
+}
+
+/// Returns the shares that Hale fixed alone: for the whole range, and then for its last periods.
+pub fn shares(all: &Outages) -> Vec<(String, Autonomy)> {
+    let periods = &all.autonomy_by_period;
+    let recent = periods
+        .iter()
+        .skip(periods.len().saturating_sub(MAX_PERIODS));
+    let trend = recent.map(|(day, shares)| (format!("from {day}"), *shares));
+    let total = (!periods.is_empty()).then(|| ("in all".to_owned(), all.autonomy));
+    total
+        .into_iter()
+        .chain(trend.filter(|_| periods.len() > 1))
+        .collect()
 }
 
 /// Returns the sentences that introduce a setting.

@@ -82,13 +82,18 @@ fn action(kind: EntryKind, body: &Value) -> String {
     };
     let has = |name: &str| body.get(name).is_some_and(|value| !value.is_null());
     let choose = |holds: bool, yes: &str, no: &str| if holds { yes } else { no }.to_owned();
+    let under = |pointer: &str| match text(pointer) {
+        "" => String::new(),
+        id => format!(" under the standing approval {id}"),
+    };
     match kind {
         EntryKind::Enrolment => "Node enrolled".into(),
         EntryKind::Removal => format!("Node removed ({})", text("/reason")),
         EntryKind::Intent => format!(
-            "Started {} for {}",
+            "Started {} for {}{}",
             text("/plan/playbook"),
-            text("/plan/incident")
+            text("/plan/incident"),
+            under("/plan/standing_approval")
         ),
         EntryKind::Record if !has("outcome") => format!("Abandoned {}", text("/playbook")),
         EntryKind::Record => {
@@ -99,12 +104,24 @@ fn action(kind: EntryKind, body: &Value) -> String {
                 _ => text("/outcome/status"),
             };
             let title = text("/incident_context/title");
-            format!("Outcome {status}{}: {title}", playbook.unwrap_or_default())
+            let standing = under("/decision/standing_approval");
+            format!(
+                "Outcome {status}{}{standing}: {title}",
+                playbook.unwrap_or_default()
+            )
         }
         EntryKind::Approval if has("plan") => format!(
             "Requested {} for {}",
             text("/approval"),
             text("/plan/playbook")
+        ),
+        EntryKind::Approval if has("always") => {
+            format!("Approved {} as a standing approval", text("/approval"))
+        }
+        EntryKind::Approval if text("/event") == hale_model::ledger::STANDING_ENDED => format!(
+            "Ended the standing approval {} ({})",
+            text("/approval"),
+            text("/reason")
         ),
         EntryKind::Approval => match body["approve"].as_bool() {
             Some(approve) => format!(

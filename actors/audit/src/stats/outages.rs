@@ -1,6 +1,6 @@
 //! Joins incidents into outages, and finds the requests that were always approved.
 
-use super::{Collector, Ending};
+use super::{Collector, Ending, REPEAT_PERIOD, first_day, repeats};
 use hale_model::cause::Kind;
 use hale_model::history::{IncidentSummary, MIN_OUTAGE};
 use hale_model::stats::{Outages, Suggestion};
@@ -16,8 +16,8 @@ const MIN_APPROVALS: u64 = 2;
 
 /// Overlapping periods of incidents that share a cause.
 #[derive(Default)]
-struct Outage<'a> {
-    incidents: Vec<&'a IncidentSummary>,
+pub(super) struct Outage<'a> {
+    pub(super) incidents: Vec<&'a IncidentSummary>,
     until: Timestamp,
 }
 
@@ -38,7 +38,8 @@ fn are_related(a: &IncidentSummary, b: &IncidentSummary) -> bool {
         || a.host == b.host && !(has_own_cause(a) && has_own_cause(b))
 }
 
-fn join(incidents: &[IncidentSummary], now: Timestamp) -> Vec<Outage<'_>> {
+/// Returns the outages, oldest first.
+pub(super) fn join(incidents: &[IncidentSummary], now: Timestamp) -> Vec<Outage<'_>> {
     let mut harmed = Vec::from_iter(
         incidents
             .iter()
@@ -67,10 +68,24 @@ fn join(incidents: &[IncidentSummary], now: Timestamp) -> Vec<Outage<'_>> {
         joined.incidents.push(incident);
         open.push(joined);
     }
-    ended.into_iter().chain(open).collect()
+    ended.append(&mut open);
+    ended.sort_by_key(|outage| outage.lead().map(|lead| lead.opened_at));
+    ended
 }
 
-impl Outage<'_> {
+impl<'a> Outage<'a> {
+    /// Returns the incident in which it began.
+    pub(super) fn lead(&self) -> Option<&'a IncidentSummary> {
+        self.incidents
+            .iter()
+            .copied()
+            .min_by_key(|i| !has_own_cause(i))
+    }
+
+    pub(super) fn has_paged(&self) -> bool {
+        self.incidents.iter().any(|i| !i.pages.is_empty())
+    }
+
     /// Returns the time within a range in which at least one of its services failed.
     fn duration(&self, range: &Range<Timestamp>) -> Duration {
         let periods = || self.incidents.iter().flat_map(|i| &i.harm.periods);
@@ -109,9 +124,15 @@ impl Collector {
         range: Range<Timestamp>,
     ) -> Outages {
         let mut all = Outages::default();
-        for outage in join(incidents, range.end) {
+        let mut outages = join(incidents, range.end);
+        let is_selected = |i: &&IncidentSummary| self.selects(&self.groups_of(i, i.opened_at));
+        outages.retain(|outage| outage.incidents.iter().any(is_selected));
+        all.most_paged = repeats::rank(&outages, &range, &self.settled);
+
+        let mut earlier: Vec<&IncidentSummary> = vec![];
+        for outage in outages {
             let (members, duration) = (|| outage.incidents.iter(), outage.duration(&range));
-            let Some(lead) = members().min_by_key(|i| !has_own_cause(i)) else {
+            let Some(lead) = outage.lead() else {
                 continue;
             };
             let has = |ending| {
@@ -119,20 +140,25 @@ impl Collector {
                 ids.filter_map(|id| self.incidents.get(id))
                     .any(|known| known.ending == ending)
             };
-            let has_paged = members().any(|i| !i.pages.is_empty());
-            let counts = has_paged
+            let is_long = outage.duration(&(Timestamp::default()..range.end)) >= MIN_OUTAGE;
+            let counts = outage.has_paged()
                 || has(Ending::Unattended)
                 || has(Ending::Attended)
-                || duration >= MIN_OUTAGE && !lead.harm.is_planned;
-            if duration.is_zero()
-                || !counts
-                || !members().any(|i| self.selects(&self.groups_of(i, i.opened_at)))
-            {
+                || is_long && !lead.harm.is_planned;
+            let is_recent =
+                |i: &&&IncidentSummary| lead.opened_at.since(i.opened_at) < REPEAT_PERIOD;
+            let mut recent = earlier.iter().rev().take_while(is_recent);
+            let is_repeated = recent.any(|i| repeats::is_same_outage(i, lead));
+
+            // The records of the outages before the range are not read.
+            earlier.extend((counts || lead.is_fixed).then_some(lead));
+            if duration.is_zero() || !counts {
                 continue;
             }
 
             let last = members().max_by_key(|i| i.harm.span(range.end).map(|(_, until)| until));
             let has_held = last.is_some_and(|i| !i.harm.is_disproved);
+            let alone_before = all.fixed_alone.count;
             let ending = match () {
                 () if members().any(|i| i.harm.lasts()) => &mut all.ongoing,
                 () if has_held && has(Ending::Attended) => &mut all.fixed_with_approval,
@@ -162,6 +188,22 @@ impl Collector {
             {
                 tally.count += 1;
                 tally.minutes += duration.as_secs_f64() / 60.0;
+            }
+
+            if !members().any(|i| i.harm.lasts()) {
+                let period = first_day(lead.opened_at, self.period);
+                for shares in [
+                    &mut all.autonomy,
+                    all.autonomy_by_period.entry(period).or_default(),
+                ] {
+                    let share = if is_repeated {
+                        &mut shares.repeated
+                    } else {
+                        &mut shares.first
+                    };
+                    share.outages += 1;
+                    share.fixed_alone += all.fixed_alone.count - alone_before;
+                }
             }
         }
         all

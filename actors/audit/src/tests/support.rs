@@ -99,6 +99,7 @@ fn incident() -> Incident {
         top_consumers: vec![],
         signature: Digest::of(b"signature"),
         recurrence_30d: 3,
+        earlier_fix: None,
     }
 }
 
@@ -132,6 +133,7 @@ pub(crate) fn report() -> ExecutionReport {
         grounds: None,
         remarks: vec![],
         took_us: 800,
+        standing: None,
     };
     let plan = Plan {
         execution: ExecutionId::at(at(4), 0x5b1e_9d20),
@@ -146,6 +148,7 @@ pub(crate) fn report() -> ExecutionReport {
         idempotent: true,
         targets: None,
         proposed: None,
+        standing_approval: None,
     };
     ExecutionReport {
         incident,

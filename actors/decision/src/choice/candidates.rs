@@ -151,10 +151,17 @@ impl<'a, O: Observer> Chooser<'a, O> {
             return (!(is_guess && self.awaits_programs_remedy())).then_some(choice);
         }
 
-        // Nothing shows that this restart will help, so it runs alone only if nothing is at stake.
+        // Nothing shows that this restart will help, so it runs alone only if nothing is at stake, or
+        // on a person's word.
         let findings = &ranking.playbooks.first()?.findings;
-        let may_run_alone = self.situation.diagnosis.serves_nothing
-            && findings.iter().all(|finding| finding.found == Some(true))
+        let is_harmless = self.situation.diagnosis.serves_nothing
+            && findings.iter().all(|finding| finding.found == Some(true));
+        let is_approved = choice
+            .decision
+            .standing
+            .iter()
+            .any(|one| one.is_same_outage);
+        let may_run_alone = (is_harmless || is_approved)
             && !self.exclusions.needs_operator()
             && !self.expects_other_remedy();
         let unmatched = &self.best_match.as_ref()?.decision;
@@ -208,7 +215,8 @@ impl<'a, O: Observer> Chooser<'a, O> {
             history,
             ..self.gate_input(ranking, status, &policy)
         };
-        let decision = confidence::route(&input);
+        let mut decision = confidence::route(&input);
+        confidence::apply_standing(&mut decision, self.situation.incident, &policy);
         let entry = entry.filter(|_| decision.proposed().is_some());
 
         // Advice for any service counts only if a probe has measured its fault.
@@ -237,9 +245,12 @@ impl<'a, O: Observer> Chooser<'a, O> {
         };
         let (history, mut policy) = query(entry).await;
 
-        // The policy of an extended repair includes those rules already.
+        // The policy of an extended repair includes those rules already, as does one with a standing approval.
         let is_extended = super::table::extension(entry.name.as_str()).is_some();
-        if !entry.is_generic_restart() && entry.is_ranked || is_extended {
+        if !entry.is_generic_restart() && entry.is_ranked
+            || is_extended
+            || !policy.standing.is_empty()
+        {
             return (history, policy);
         }
 

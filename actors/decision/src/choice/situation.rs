@@ -46,6 +46,7 @@ impl Situation<'_> {
             // Hale reports a risk only for its own remedy, whose checks a match by text would lack.
             Fault::Any => !self.is_only_a_risk(),
             Fault::Report => true,
+            Fault::Repeated => shows_failure(incident) && !incident.learned_actions().is_empty(),
             Fault::Access => {
                 let mut untried = incident.changes.iter().filter(|c| c.state != State::Good);
                 let has_changed = untried.any(|change| change.part == Part::Permissions);
@@ -144,7 +145,11 @@ impl Situation<'_> {
     /// Returns the measurement that calls for a playbook, if a remedy stands for it.
     fn reason(&self, fault: Fault, remedy: Remedy, entry: &Entry) -> Option<String> {
         // A setting or a missing proof takes a playbook out of the table as out of the ranking.
-        if !entry.is_ranked && !matches!(remedy, Remedy::LastResort | Remedy::Extended(_)) {
+        let is_unranked = matches!(
+            remedy,
+            Remedy::LastResort | Remedy::Learned | Remedy::Extended(_)
+        );
+        if !entry.is_ranked && !is_unranked {
             return None;
         }
 
@@ -183,6 +188,7 @@ impl Situation<'_> {
             }
             Remedy::Extended(extension) => name == extension.name,
             Remedy::LastResort => name == LAST_RESORT,
+            Remedy::Learned => name == hale_model::learned::LEARNED_PLAYBOOK,
             Remedy::CustomMatch | Remedy::BestMatch => false,
         };
         is_meant.then(|| fault.description().into())

@@ -6,6 +6,8 @@ use std::time::Duration;
 /// What a row is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
+    /// An earlier outage with the same evidence ended after starts, restarts or reloads.
+    Repeated,
     /// Evidence ties a change to the failure.
     TiedChange,
     /// Any kind of cause is measured.
@@ -59,6 +61,8 @@ pub enum Remedy {
     CustomMatch,
     /// The best match by text.
     BestMatch,
+    /// What ended the same outage before.
+    Learned,
     /// The playbook [`LAST_RESORT`].
     LastResort,
 }
@@ -139,6 +143,7 @@ const OWNER_RESTORE: Remedy = once_in(24, "data_owner_restore");
 
 /// Hale goes through the rows that apply from the top, and takes the first remedy that passes.
 pub const TABLE: &[Row] = &[
+    row(Fault::Repeated, &[Remedy::Learned]),
     // A repair keeps the rest of the change, which a restore takes back.
     row(
         Fault::TiedChange,
@@ -278,6 +283,7 @@ impl Fault {
     /// Returns it as a clause.
     pub const fn description(self) -> &'static str {
         match self {
+            Self::Repeated => "an earlier outage had the same evidence",
             Self::TiedChange => "a change is tied to the fault",
             Self::AnyCause => "a cause is measured",
             Self::Report => "a container or Kubernetes object is reported as faulty",

@@ -185,6 +185,20 @@ pub(crate) fn unsupported(why: &str) -> Gate {
     gate(Route::Escalate, SUPPORT_GATE, false, why, needed, flip)
 }
 
+/// Builds the failed gate of a learned fix that has no standing approval.
+pub(super) fn learned() -> Gate {
+    let why = "the earlier outage may have ended by coincidence";
+    let (name, needed) = (hale_model::decision::LEARNED_GATE, "a standing approval");
+    gate(
+        Route::Ask,
+        name,
+        false,
+        why,
+        needed,
+        "`hale approve ID --always`",
+    )
+}
+
 /// Anyone who can send a request can write to a log, so log text alone starts no built-in playbook.
 fn measured(g: &GateInput<'_>) -> Gate {
     let how = measurement(g);

@@ -191,6 +191,7 @@ impl Correlator {
             top_consumers: vec![],
             recurrence_30d: self.memory.count_before(&signature, None, now),
             signature,
+            earlier_fix: None,
         };
         let mut open = Open {
             incident,

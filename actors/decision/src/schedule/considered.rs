@@ -46,8 +46,7 @@ impl Considered {
 
     /// Returns whether a measurement shows another failure, which may still cause a decision.
     pub(super) fn differs(&self, found: &Diagnosis) -> bool {
-        found.is_failing()
-            && fingerprint(found) != self.fingerprint
+        fingerprint(found).is_some_and(|new| Some(new) != self.fingerprint)
             && self.differences < MAX_DIFFERENCES
     }
 
@@ -139,9 +138,14 @@ pub(super) fn fingerprint(found: &Diagnosis) -> Option<Digest> {
         tied_changes(found),
         exhausted,
     );
-    found
-        .is_failing()
-        .then(|| Digest::of(format!("{parts:?}").as_bytes()))
+
+    // The errors that identify a repeated outage may be logged only after the first decision.
+    let earlier = found
+        .earlier_fix
+        .as_ref()
+        .map_or("", |fix| fix.incident.as_str());
+    (found.is_failing() || !earlier.is_empty())
+        .then(|| Digest::of(format!("{parts:?}{earlier}").as_bytes()))
 }
 
 /// Returns the summary and the diff of each change that is tied to the fault.

@@ -27,6 +27,7 @@ fn describe(fault: Fault, remedy: Remedy) -> String {
     match (remedy, fault) {
         (Remedy::Playbook(name), _) => format!("`{name}`"),
         (Remedy::Extended(extension), _) => format!("[`{}`](repairs.md)", extension.name),
+        (Remedy::Learned, _) => "[what ended it](autonomy.md#learned-fixes)".into(),
         (Remedy::LastResort, _) => format!("[`{LAST_RESORT}`](#the-restart-of-last-resort)"),
         (Remedy::Declared, Fault::TiedChange) => {
             "the [restore](restores.md) of that change, such as `config_restore`".into()

@@ -9,7 +9,7 @@ use hale_host::container::State;
 use hale_host::manager::Control;
 use hale_host::unit::shutdown;
 use hale_host::{Systemd, proc};
-use hale_model::StepStatus;
+use hale_model::{ServiceName, StepStatus};
 use hale_playbooks::steps::services::{ServicesOperation, ServicesStep};
 use hale_playbooks::steps::systemd_unit::UnitOperation;
 use serde_json::json;
@@ -28,20 +28,23 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServicesStep) -> Tried {
     // An unknown name must not leave a stack half restarted.
     let own = crate::facts::about(attempt.env, &attempt.tools.resources);
     let mut services = vec![];
-    for name in &names {
+    for (operation, name) in &names {
         let unknown = || {
             Invalid(format!(
                 "this host has no service `{name}`; see `hale discover`"
             ))
         };
-        services.push(own.of_service(name).ok_or_else(unknown)?);
+        let service = own
+            .of_service(name)
+            .or_else(|| step.is_unit(name).then(|| of_unit(&own, name)));
+        services.push((*operation, service.ok_or_else(unknown)?));
     }
 
-    for (at, service) in services.iter().enumerate() {
+    for (at, (operation, service)) in services.iter().enumerate() {
         if attempt.stop.is_requested() {
             return Ok(ActionResult::interrupted());
         }
-        let done = Box::pin(control(attempt, service, step.operation)).await?;
+        let done = Box::pin(control(attempt, service, *operation)).await?;
         if done.status != StepStatus::Success {
             return Ok(done);
         }
@@ -50,11 +53,20 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServicesStep) -> Tried {
         }
     }
 
-    let listed = Vec::from_iter(names.iter().map(|name| name.as_str())).join(", then ");
+    let listed = Vec::from_iter(names.iter().map(|(_, name)| name.as_str())).join(", then ");
     Ok(ActionResult::success(
         json!({"count": names.len()}),
         format!("done: {listed}"),
     ))
+}
+
+/// Returns the facts about a unit that is no watched service.
+fn of_unit(facts: &Facts, unit: &ServiceName) -> Facts {
+    let mut target = hale_host::Target::default();
+    for key in ["name", "unit"] {
+        target.settings.insert(key.into(), unit.as_str().into());
+    }
+    facts.about(target)
 }
 
 async fn control(attempt: &Attempt<'_>, facts: &Facts, operation: ServicesOperation) -> Tried {
@@ -67,6 +79,9 @@ async fn control(attempt: &Attempt<'_>, facts: &Facts, operation: ServicesOperat
 
     match Box::pin(Control::of(target)).await? {
         Some(Control::Unit(unit)) => Box::pin(control_unit(attempt, &unit, operation)).await,
+        Some(_) if operation == ServicesOperation::Reload => Err(Refused(format!(
+            "{name} has no unit, so it cannot be reloaded"
+        ))),
         Some(Control::Command(argv)) => Box::pin(control_by_command(attempt, facts, argv)).await,
         None => Err(Refused(format!(
             "{name} has no `unit`, `restart_command` or container that Hale may restart"
@@ -77,6 +92,7 @@ async fn control(attempt: &Attempt<'_>, facts: &Facts, operation: ServicesOperat
 async fn control_unit(attempt: &Attempt<'_>, unit: &str, operation: ServicesOperation) -> Tried {
     let verb = match operation {
         ServicesOperation::Start => UnitOperation::Start,
+        ServicesOperation::Reload => UnitOperation::Reload,
         _ => UnitOperation::Restart,
     };
     let standstill = shutdown::until_motionless(|| proc::in_unit(unit));

@@ -205,9 +205,15 @@ pub(super) fn build_request(
 ) -> Result<Box<Asked>, crate::Error> {
     let at = wall();
     let id = ApprovalId::at(at, entropy());
-    let (plan, mut decision) = (setup.intent.plan, setup.intent.decision);
+    let (mut plan, mut decision) = (setup.intent.plan, setup.intent.decision);
+    plan.standing_approval = None;
     if let Some(decision) = &mut decision {
         replace_start_hazards(decision, &hazards);
+        let lasting = decision.beyond_standing().or(hazards.first());
+        if let Some((always, gate)) = review.always.as_mut().zip(lasting) {
+            let why = plan::cut(&gate.value, plan::MAX_RATIONALE_BYTES);
+            always.obstacle = Some(format!("only a person may decide this each time ({why})"));
+        }
     }
     // The decision gets the gates of its assessment after the plan is resolved.
     review.analysis = Analysis::of(&setup.intent.incident, decision.as_ref());

@@ -309,5 +309,6 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         top_consumers: vec![],
         signature: Digest::of(playbook.name.as_str().as_bytes()),
         recurrence_30d: 0,
+        earlier_fix: None,
     }
 }

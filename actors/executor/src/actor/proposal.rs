@@ -4,12 +4,14 @@ use super::rehearsal::Rehearsal;
 use super::shared::Shared;
 use crate::actions::Stop;
 use crate::actions::targets::{ANY_MATCH, NewMatches, Resolved, Rules, item_count, selects};
+use crate::consent::Restart;
 use crate::facts::Cache;
 use crate::guards::is_start_hazard;
 use crate::journal::Asked;
 use crate::review;
 use crate::run::Setup;
-use hale_model::ledger::Scope;
+use hale_model::learned::Evidence;
+use hale_model::ledger::{Always, Scope};
 use hale_model::review::Review;
 use hale_model::targets::{RuleKind, TargetRule, Targets};
 use hale_model::{Gate, Plan};
@@ -127,7 +129,8 @@ impl Proposal {
         }
         shared.widen_lease(&mut setup.intent.plan, playbook, &env);
         setup.intent.plan.targets = Some(targets);
-        let review = review::of(&setup, &env, failure);
+        let mut review = review::of(&setup, &env, failure);
+        review.always = standing_terms(shared, &setup, &env).await;
         let guards = shared.guards(&setup.intent, playbook, &env, stop);
         let hazards = guards.start_hazards().await;
         Self {
@@ -193,6 +196,34 @@ impl Depth {
             Self::Manual | Self::Unchecked => MANUAL_TIMEOUT,
         }
     }
+}
+
+/// Returns what a standing approval would be for, if Hale has chosen the plan for a service.
+async fn standing_terms(shared: &Shared, setup: &Setup, env: &Env) -> Option<Always> {
+    let (plan, incident) = (&setup.intent.plan, &setup.intent.incident);
+    setup.intent.decision.as_ref().and(plan.service.as_ref())?;
+    let place = (plan.playbook.clone(), plan.service.clone());
+    let permit = (shared.ports.guards.permit)(place.clone()).await;
+    let terms = (shared.ports.guards.terms)(place).await;
+
+    let mut effects = setup
+        .playbook
+        .steps
+        .iter()
+        .flat_map(|step| step.effects(env));
+    let interrupts = effects.any(|effect| matches!(effect, Effect::Restart(_) | Effect::Stop(_)));
+    let obstacle = if !permit.may_stand {
+        Some("the mode, a rule or the playbook itself requires an approval of each run")
+    } else if interrupts && terms.own.or(terms.default) == Some(Restart::Ask) {
+        Some("the configuration has `restart = \"ask\"`")
+    } else {
+        None
+    };
+    Some(Always {
+        obstacle: obstacle.map(str::to_owned),
+        actions: incident.actions_of(&plan.playbook).to_vec(),
+        evidence: Evidence::of(incident),
+    })
 }
 
 /// Runs the checks. If a step takes a value other than its targets from them, this also returns

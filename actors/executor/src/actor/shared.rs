@@ -251,6 +251,8 @@ impl Shared {
         let mut plan = plan::of(&incident, playbook, params, execution);
         self.widen_lease(&mut plan, playbook, &env);
         plan::digest(&plan)?;
+        let unattended = decision.as_ref().filter(|_| mode == Mode::Autonomous);
+        plan.standing_approval = unattended.and_then(|d| Some(d.runs_under()?.id.clone()));
         let intent = Intent {
             plan,
             incident,

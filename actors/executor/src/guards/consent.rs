@@ -173,8 +173,15 @@ impl Guards<'_> {
     }
 
     pub(super) async fn terms(&self, subject: &Subject) -> Terms {
-        let playbook = self.intent.plan.playbook.clone();
-        (self.ports.terms)((playbook, subject.service.clone())).await
+        let plan = &self.intent.plan;
+        let mut terms = (self.ports.terms)((plan.playbook.clone(), subject.service.clone())).await;
+
+        // Only the approver of a learned fix has seen which other services it acts on in every run.
+        let is_covered = subject.service == plan.service || self.is_learned();
+        if plan.standing_approval.is_some() && is_covered {
+            terms.allowance = Some("a standing approval allows it");
+        }
+        terms
     }
 }
 

@@ -352,6 +352,7 @@ mod tests {
             is_trusted,
             has_extended_repairs: false,
             may_restart: true,
+            may_stand: true,
         };
         objection(&fact, "v", permit)
             .map(|gate| gate.name)

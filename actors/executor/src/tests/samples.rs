@@ -59,6 +59,7 @@ pub(crate) fn incident() -> Incident {
         top_consumers: vec![],
         signature: Digest::of(b"disk"),
         recurrence_30d: 2,
+        earlier_fix: None,
     }
 }
 

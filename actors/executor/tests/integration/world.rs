@@ -434,6 +434,7 @@ pub(crate) fn incident(n: u32) -> Incident {
         top_consumers: vec![],
         signature: Digest::of(b"shop"),
         recurrence_30d: 0,
+        earlier_fix: None,
     }
 }
 
@@ -470,6 +471,7 @@ pub(crate) fn decision(incident: &Incident, route: Route, playbook: &str) -> Dec
         grounds: None,
         remarks: vec![],
         took_us: 5,
+        standing: None,
     }
 }
 

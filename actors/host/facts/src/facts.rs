@@ -8,6 +8,7 @@
 //! `tests/repo/tidy.rs` rejects calls that write. The doc comments of the fields are published in
 //! `docs/facts.md`.
 
+pub mod recent_acts;
 #[cfg(test)]
 mod reference;
 mod resources;

@@ -1,12 +1,15 @@
-//! Finds the user and the time of a withdrawal in the journal.
+//! Finds in the journal who has run a command, and when.
 
 use crate::journal::{Entry, Query};
 use crate::{Journal, Runner, account, systemd};
-use hale_model::Timestamp;
+use hale_model::learned::SudoCommand;
+use hale_model::{Timestamp, human, redact};
+use std::time::Duration;
 
 /// How many of the latest entries are searched.
 const MAX_ENTRIES: usize = 200;
 const MAX_COMMAND_CHARS: usize = 160;
+const MAX_QUOTED_BYTES: usize = 400;
 const SUDO: &str = "/usr/bin/sudo";
 
 /// Describes the latest logged command that contains one of the verbs and names the object: its
@@ -41,6 +44,47 @@ pub async fn of(
         })
 }
 
+/// Returns the recent `sudo` commands, redacted and oldest first, except those from within some units.
+///
+/// # Errors
+/// If the journal cannot be read.
+pub async fn commands(
+    age: Duration,
+    excluded_units: &[&str],
+    runner: &Runner,
+) -> Result<Vec<SudoCommand>, crate::Error> {
+    let query = Query::latest(MAX_ENTRIES).matching(&["SYSLOG_IDENTIFIER=sudo"]);
+    let query = query.newest_first_within(age);
+    let fields = "MESSAGE,_UID,_GID,_EXE,_TRANSPORT,_SYSTEMD_UNIT";
+    let entries = Journal::new(runner.clone()).entries(&query, fields).await?;
+    let quoted = |entry: &Entry| quote(entry, excluded_units);
+    Ok(entries.iter().rev().filter_map(quoted).collect())
+}
+
+fn quote(entry: &Entry, excluded_units: &[&str]) -> Option<SudoCommand> {
+    // A service that runs as root can log any text with any tag, so only sudo's program counts there.
+    let is_sudo = entry
+        .field("_EXE")
+        .map_or(entry.field("_UID") != Some("0"), |exe| exe == SUDO);
+    let unit = entry.field("_SYSTEMD_UNIT");
+    let is_of_service = entry.field("_TRANSPORT") != Some("syslog")
+        || unit.is_some_and(|unit| excluded_units.contains(&unit));
+    if !is_authentic(entry) || !is_sudo || is_of_service {
+        return None;
+    }
+
+    let (user, command) = parse(entry.field("MESSAGE")?)?;
+    let line = |text: &str| {
+        let text = redact::text(text).replace(hale_model::review::is_hidden, " ");
+        human::truncate(&text.replace(['\n', '\t'], " "), MAX_QUOTED_BYTES)
+    };
+    Some(SudoCommand {
+        at: entry.time()?,
+        by: line(user),
+        text: line(command),
+    })
+}
+
 /// Returns whether the fields that journald sets confirm an entry, whose tag anyone can choose.
 ///
 /// sudo logs as root, or under its caller's real user ID. In that case the line must name the caller,
@@ -60,16 +104,21 @@ fn describe(message: &str, verbs: &[&str], object: &str) -> Option<String> {
     if verbs.contains(&"userdel") && message == format!("delete user '{object}'") {
         return Some("`userdel` ran".to_owned());
     }
+    let (user, command) = parse(message)?;
+    let mut words = command.split([' ', '/']);
+    let is_it = words.any(|word| verbs.contains(&word)) && command.contains(object);
+    let command: String = command.chars().take(MAX_COMMAND_CHARS).collect();
+    is_it.then(|| format!("{user} ran `{command}`"))
+}
+
+/// Returns the user and the command of a line of sudo, unless it refused the command.
+fn parse(message: &str) -> Option<(&str, &str)> {
     let (user, rest) = message.split_once(" : ")?;
     // The line of a refused command starts with the reason instead of a field.
     if !rest.split(' ').next()?.contains('=') {
         return None;
     }
-    let (_, command) = rest.split_once("COMMAND=")?;
-    let mut words = command.split([' ', '/']);
-    let is_it = words.any(|word| verbs.contains(&word)) && command.contains(object);
-    let command: String = command.chars().take(MAX_COMMAND_CHARS).collect();
-    is_it.then(|| format!("{} ran `{command}`", user.trim()))
+    Some((user.trim(), rest.split_once("COMMAND=")?.1))
 }
 
 #[cfg(test)]
@@ -91,6 +140,26 @@ mod tests {
                 serde_json::json!({"MESSAGE": message, "_UID": uid, "_GID": gid, "_EXE": program});
             let entries = Entry::parse_all(&line.to_string());
             assert_eq!(is_authentic(&entries[0]), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_output_of_a_service_is_never_quoted_as_a_command() {
+        for (program, transport, unit, expected) in [
+            (Some(SUDO), "syslog", "session-4.scope", true),
+            (Some(SUDO), "syslog", "shop.service", false),
+            (Some(SUDO), "stdout", "other.service", false),
+            (Some("/usr/bin/python3"), "syslog", "other.service", false),
+            (None, "syslog", "other.service", false),
+        ] {
+            let line = serde_json::json!({
+                "MESSAGE": "ana : PWD=/ ; USER=root ; COMMAND=/usr/bin/shopctl --password=hunter2\nid",
+                "_UID": "0", "_GID": "0", "_EXE": program, "_TRANSPORT": transport,
+                "_SYSTEMD_UNIT": unit, "__REALTIME_TIMESTAMP": "1000000",
+            });
+            let quoted = quote(&Entry::parse_all(&line.to_string())[0], &["shop.service"]);
+            assert_eq!(quoted.is_some(), expected, "{line}");
+            assert!(quoted.is_none_or(|c| !c.text.contains("hunter2") && !c.text.contains('\n')));
         }
     }
 

@@ -12,6 +12,8 @@ use crate::{ApprovalId, Decision, ExecutionReport, Outcome, OutcomeStatus, Playb
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+pub(super) const ENDED_SINCE: &str = "; the fault has ended since";
+
 /// What Hale did or does about an incident.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -52,6 +54,9 @@ pub struct Request {
     pub effect: String,
     /// Why approval is needed.
     pub reasons: Reasons,
+    /// Whether it can be approved for good.
+    #[serde(default)]
+    pub may_stand: bool,
 }
 
 /// The end of a run or a request.
@@ -78,6 +83,9 @@ pub struct Ending {
     /// What the result means for the person on call.
     #[serde(default)]
     pub conclusion: Option<Conclusion>,
+    /// The standing approval under which the run was unattended.
+    #[serde(default)]
+    pub standing: Option<ApprovalId>,
 }
 
 impl Activity {
@@ -91,6 +99,7 @@ impl Activity {
                 effect: format!("runs {playbook}"),
                 playbook,
                 reasons,
+                may_stand: false,
             }),
             _ => Self::left_to_a_person(Conclusion::of(decision), reasons.text()),
         }
@@ -132,6 +141,7 @@ impl Activity {
             playbook: playbook.clone(),
             effect: format!("{condition}{effect}"),
             reasons: review.reasons.clone(),
+            may_stand: review.may_stand(),
         })
     }
 
@@ -150,7 +160,11 @@ impl Activity {
         };
         let playbook = report.plan.as_ref().map(|plan| plan.playbook.as_str());
         let steps = report.decision.as_ref().map(Decision::earlier_steps);
-        Self::of_outcome(&report.outcome, playbook, by).after(steps.unwrap_or_default())
+        let standing = report
+            .plan
+            .as_ref()
+            .and_then(|p| p.standing_approval.clone());
+        Self::of_outcome(&report.outcome, playbook, by).after(steps.unwrap_or_default(), standing)
     }
 
     /// Returns the activity that a record ends with.
@@ -161,7 +175,8 @@ impl Activity {
             .approved_by
             .as_deref()
             .filter(|_| decision.approval_required);
-        Self::of_outcome(&record.outcome, playbook, by).after(&decision.earlier_steps)
+        let standing = decision.standing_approval.clone();
+        Self::of_outcome(&record.outcome, playbook, by).after(&decision.earlier_steps, standing)
     }
 
     /// Returns the activity that ended with an outcome.
@@ -176,11 +191,13 @@ impl Activity {
             verdict: outcome.verdict,
             earlier: vec![],
             conclusion: outcome.conclusion.clone(),
+            standing: None,
         })
     }
 
-    fn after(mut self, steps: &[Step]) -> Self {
+    fn after(mut self, steps: &[Step], standing: Option<ApprovalId>) -> Self {
         if let Self::Ended(ending) = &mut self {
+            ending.standing = standing;
             let kept = steps.iter().filter(|s| s.result == StepResult::Progressed);
             ending.earlier = kept.map(|step| step.playbook.clone()).collect();
         }
@@ -256,10 +273,10 @@ impl Activity {
             Self::Ended(ending) => match ending.status {
                 Success => format!("fixed it with {}", ending.run()),
                 Abandoned | Failed | RolledBack | WouldHaveRun => {
-                    format!("{}; the fault has ended since", ending.action())
+                    format!("{}{ENDED_SINCE}", ending.action())
                 }
                 _ if ending.verdict.is_some() => {
-                    format!("ran {}; the fault has ended since", ending.run())
+                    format!("ran {}{ENDED_SINCE}", ending.run())
                 }
                 _ => Self::Recovered.action(),
             },
@@ -282,11 +299,16 @@ impl Activity {
             Self::Requesting(Request {
                 id: Some(id),
                 effect,
+                may_stand,
                 ..
-            }) => vec![
-                NextStep::new(format!("hale approve {id}"), effect),
-                NextStep::new(format!("hale deny {id}"), "changes nothing"),
-            ],
+            }) => {
+                let mut steps = vec![
+                    NextStep::new(format!("hale approve {id}"), effect),
+                    NextStep::new(format!("hale deny {id}"), "changes nothing"),
+                ];
+                steps.extend(may_stand.then(|| NextStep::always(id.as_str())));
+                steps
+            }
             _ => vec![],
         }
     }
@@ -312,7 +334,8 @@ impl Ending {
         let name = self.playbook.as_deref().unwrap_or("a playbook");
         let approver = self.by.iter().map(|by| format!("approved by {by}"));
         let earlier = self.earlier.iter().map(|step| format!("after {step}"));
-        match Vec::from_iter(approver.chain(earlier)).join(", ") {
+        let standing = (self.standing.iter()).map(|id| format!("standing approval {id}"));
+        match Vec::from_iter(approver.chain(standing).chain(earlier)).join(", ") {
             remarks if remarks.is_empty() => name.to_owned(),
             remarks => format!("{name} ({remarks})"),
         }

@@ -54,6 +54,7 @@ fn success() -> Activity {
         verdict: None,
         earlier: vec![],
         conclusion: None,
+        standing: None,
     })
 }
 

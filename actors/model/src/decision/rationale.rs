@@ -51,7 +51,13 @@ pub(super) fn of(decision: &Decision) -> String {
     let mut failed_gates = Vec::from_iter(failed.map(|gate| gate.name.as_str()));
     failed_gates.dedup();
     match decision.route {
-        Route::Execute => format!("{summary}; every gate passed, so it runs."),
+        Route::Execute => match &decision.standing {
+            Some(cited) => format!(
+                "{summary}; it runs under the standing approval {} of {}.",
+                cited.id, cited.by
+            ),
+            None => format!("{summary}; every gate passed, so it runs."),
+        },
         Route::Ask => format!(
             "{summary}; approval is required (failed gates: {}).",
             failed_gates.join(", ")

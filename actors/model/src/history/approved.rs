@@ -28,6 +28,9 @@ pub struct Approved {
     pub playbook: PlaybookName,
     /// The TOML that lifts all reasons for the request. Null if a reason has no setting.
     pub settings: Option<BTreeSet<String>>,
+    /// Whether it had a reason that no standing approval answers.
+    #[serde(default)]
+    pub is_beyond_standing: bool,
 }
 
 impl Approved {
@@ -68,6 +71,12 @@ impl Approved {
             .filter(|gate| !gate.passed && gate.name != REST_GATE)
             .map(lift)
             .collect();
-        Some(Self { playbook, settings })
+        let is_beyond_standing =
+            restriction != Restriction::Level || decision.beyond_standing().is_some();
+        Some(Self {
+            playbook,
+            settings,
+            is_beyond_standing,
+        })
     }
 }

@@ -36,6 +36,9 @@ pub struct DailyDigest {
     /// Up to 3 open problem records, newest first, and a line for the rest.
     #[serde(default)]
     pub problems: Vec<String>,
+    /// Up to 5 outages that woke people most often in the last 30 days.
+    #[serde(default)]
+    pub most_paged: Vec<crate::stats::PagedOutage>,
 }
 
 /// The incidents of one service with the same symptom.
@@ -92,6 +95,7 @@ impl DailyDigest {
             silent,
             risks: vec![],
             problems: vec![],
+            most_paged: vec![],
         }
     }
 
@@ -160,6 +164,9 @@ impl DailyDigest {
         if self.incidents == 0 && !self.risks.is_empty() {
             return "Risks without a notification".into();
         }
+        if self.incidents == 0 && !self.most_paged.is_empty() {
+            return "Outages that woke people most often".into();
+        }
         let incidents = many(self.incidents, "incident", "incidents");
         format!(
             "{incidents} without a notification since {}",
@@ -176,6 +183,8 @@ impl DailyDigest {
             lines.push(format!("and {} more", self.incidents - shown));
         }
         lines.extend(self.risks.iter().cloned());
+        let paged = self.most_paged.iter();
+        lines.extend(paged.map(|outage| format!("- Paged for {}", outage.line())));
         if !self.silent.is_empty() {
             lines.push(format!("No response from {}.", names(&self.silent)));
         }

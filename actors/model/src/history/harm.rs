@@ -25,6 +25,14 @@ pub struct Harm {
     pub is_planned: bool,
     /// What was done to end it, if that was not a run.
     pub manual_fix: Option<String>,
+    /// What happened just before it ended, if Hale did not fix it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resolution: Option<crate::learned::Resolution>,
+    /// How it showed when Hale first decided on it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<crate::learned::Evidence>,
+    /// Whether the team had a check of the service.
+    pub has_check: bool,
     /// The incident whose run ended it, if that is no outage itself, such as one about a proxy's log.
     pub fixed_with: Option<IncidentId>,
     /// Whether the verdict on the service did not confirm the end of its symptoms. No run then
@@ -123,6 +131,9 @@ impl Harm {
             self.periods[0].from = self.periods[0].from.min(first.from);
         }
         self.note_cause(incident);
+        if self.lasts() {
+            self.resolution = None;
+        }
     }
 
     /// Notes the cause. What a repair looks like, such as a stop and a start, replaces none.

@@ -371,6 +371,18 @@ pub enum Command {
         /// The entry, signed by the service's host.
         entry: Signed,
     },
+    /// Ends a standing approval, on a person's word or after a relapse.
+    EndStanding {
+        /// The audit log entry, which names the approval and the reason.
+        entry: Signed,
+    },
+    /// Remembers what ended an outage. It is not recorded in the audit log.
+    Learn {
+        /// The node of that outage.
+        node: NodeId,
+        /// The fix.
+        fix: Box<crate::learned::LearnedFix>,
+    },
 }
 
 impl Command {
@@ -413,6 +425,7 @@ impl Command {
             | Self::Notification { entry }
             | Self::Maintenance { entry }
             | Self::Deploy { entry }
+            | Self::EndStanding { entry }
             | Self::Publish { entry, .. }
             | Self::Voters { entry }
             | Self::Handover { entry }
@@ -445,6 +458,7 @@ impl Command {
             | Self::PlannedStop { .. }
             | Self::Signals { .. }
             | Self::Trial { .. }
+            | Self::Learn { .. }
             | Self::Participation { .. }
             | Self::Look(_)
             | Self::EndLook { .. }

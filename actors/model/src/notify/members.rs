@@ -161,7 +161,9 @@ impl Alert {
         briefing.affects = lines;
         if self.is_answered_together(requests) {
             let deny = NextStep::new(format!("hale deny {}", self.id), "denies them");
+            let may_stand = briefing.next.iter().any(NextStep::is_always);
             briefing.next = vec![self.approve_step(requests), deny];
+            (briefing.next).extend(may_stand.then(|| NextStep::always(&self.id)));
         }
         briefing.bounded()
     }

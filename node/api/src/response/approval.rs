@@ -48,6 +48,9 @@ pub struct ApprovalView {
     /// The number of different people who must approve.
     #[serde(default)]
     pub approvals_needed: u8,
+    /// The standing approval that has begun with this request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing: Option<hale_model::ledger::Standing>,
     /// What the plan will do, and why.
     #[serde(flatten)]
     pub review: Review,
@@ -83,6 +86,7 @@ impl ApprovalView {
             answered_by: a.answered_by.clone(),
             approvals: approvals.to_vec(),
             approvals_needed,
+            standing: None,
             review: Review::of(a),
         }
     }

@@ -5,7 +5,7 @@ use super::{
     ApprovalView, BudgetView, ExecutionView, FindingView, HostView, LeaseView, MemberView,
     PlaybookRow, SharedLeaseView, TokenView, WaitView,
 };
-use hale_model::ledger::{Note, Window};
+use hale_model::ledger::{Note, Standing, Window};
 use hale_model::notify::Silence;
 use hale_model::schema::Optional;
 use hale_model::{HostName, Reading};
@@ -28,6 +28,7 @@ list!(Budgets, budgets: BudgetView, "The budgets, sorted by name.");
 list!(Hosts, hosts: HostView, "The hosts in the cluster.");
 list!(Members, members: MemberView, "The members, including removed ones, sorted by host.");
 list!(Notes, notes: Note, "The problem records, open ones first.");
+list!(StandingApprovals, standing_approvals: Standing, "The standing approvals, active ones first.");
 list!(Playbooks, playbooks: PlaybookRow, "The playbooks, sorted by name.");
 list!(Tokens, tokens: TokenView, "The join tokens, sorted by expiry time.");
 list!(Windows, windows: Window, "The active maintenance windows, oldest first.");

@@ -6,7 +6,7 @@ use hale_api::backend::*;
 use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::ledger::{
-    ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Window,
+    ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Standing, Window,
 };
 use hale_model::series::SeriesKey;
 use hale_model::*;
@@ -331,6 +331,7 @@ impl IncidentBackend for Fake {
             approval: Some(approval(ApprovalState::Waiting, None)),
             outcome: Some(outcome()),
             entry: entry_ref(),
+            resolution: None,
         })
     }
 
@@ -620,6 +621,17 @@ impl NoteBackend for Fake {
 
     async fn close_note(&self, _: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
         Ok(note(Some(request)))
+    }
+}
+
+#[async_trait]
+impl StandingBackend for Fake {
+    async fn standing_approvals(&self, _: Consistency) -> Reply<Vec<Standing>> {
+        Ok(vec![standing()])
+    }
+
+    async fn revoke_standing(&self, _: ApprovalId, _: ByRequest) -> Reply<Standing> {
+        Ok(standing())
     }
 }
 

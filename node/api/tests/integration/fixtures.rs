@@ -118,6 +118,7 @@ pub(crate) fn incident() -> Incident {
         }],
         signature: Digest::of(b"signature"),
         recurrence_30d: 3,
+        earlier_fix: None,
     }
 }
 
@@ -163,6 +164,7 @@ pub(crate) fn decision() -> Decision {
         grounds: None,
         remarks: vec![],
         took_us: 900,
+        standing: None,
     }
 }
 
@@ -193,6 +195,7 @@ pub(crate) fn plan() -> Plan {
         idempotent: true,
         targets: None,
         proposed: None,
+        standing_approval: None,
     }
 }
 
@@ -442,4 +445,16 @@ pub(crate) fn checkpoint() -> CheckpointView {
         voters,
         note: "hale/0000000000000007/8a88e3dd\n6\n".into(),
     }
+}
+
+pub(crate) fn standing() -> hale_model::ledger::Standing {
+    let always = hale_model::ledger::Always::default();
+    let standing = serde_json::json!({
+        "id": "apr_20260212_112604_77c0a1ee", "incident": incident_id(), "playbook": playbook(),
+        "digest": Digest::of(b"playbook"), "service": service(), "environment": "production",
+        "host": host(), "is_host_wide": false, "terms": always, "at": at(), "state": "active", "uses": 1,
+        "approvers": [{"name": "ana", "is_local": false, "scope": {}}],
+        "runs": [{"host": host(), "at": at(), "outcome": "success"}],
+    });
+    serde_json::from_value(standing).unwrap()
 }

@@ -21,6 +21,7 @@ use std::process::ExitCode;
 Examples:
   hale approve                                      list pending approvals
   hale approve apr_20260212_112604_77c0a1ee
+  hale approve apr_... --always                     and run it unattended once it has worked
   hale approve alr_5b1e9d20f3                       every host's plan for an alert
   hale approve apr_... --comment 'checked the replica first'
   hale approve apr_... --plan sha256:...            only if the plan has not changed
@@ -32,6 +33,9 @@ pub(crate) struct ApproveArgs {
     /// Approval or alert ID; omit it to list pending approvals
     #[arg(value_name = "APPROVAL")]
     id: Option<String>,
+    /// Once this run has worked, let its remedy run unattended for this service; see `hale standing`
+    #[arg(long, requires = "id")]
+    always: bool,
     #[command(flatten)]
     response: ResponseArgs,
 }
@@ -64,9 +68,12 @@ struct ResponseArgs {
     /// Digest of the plan that you reviewed, or from a page; repeat it for an alert [default: the plans shown]
     #[arg(long, value_name = "DIGEST")]
     plan: Vec<Digest>,
+    #[arg(skip)]
+    is_always: bool,
 }
 
-pub(super) async fn approve(args: ApproveArgs, client: &Client, out: &Out) -> Exit {
+pub(super) async fn approve(mut args: ApproveArgs, client: &Client, out: &Out) -> Exit {
+    args.response.is_always = args.always;
     match args.id {
         Some(id) => answer(&id, "approve", args.response, client, out).await,
         None => list(client, out).await,
@@ -181,6 +188,7 @@ async fn answer(id: &str, word: &str, response: ResponseArgs, client: &Client, o
         by,
         plan_digest,
         reason: response.reason,
+        always: response.is_always,
     };
     let path = format!("/v1/approvals/{}/{word}", part(id));
     let answered: ApprovalView = client.post(&path, &request).await?;
@@ -200,6 +208,9 @@ async fn answer(id: &str, word: &str, response: ResponseArgs, client: &Client, o
     };
     let by = answered.answered_by.as_deref().unwrap_or_default();
     out.done(style, done, &format!("by {by}"))?;
+    if let Some(standing) = answered.standing.as_ref().filter(|_| word == "approve") {
+        out.wrapped("", &out.paint(Style::Plain, &standing.outlook()))?;
+    }
     out.line(out.paint(
         Style::Dim,
         &format!(

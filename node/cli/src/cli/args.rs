@@ -176,6 +176,8 @@ pub(crate) enum ClientCommand {
     Facts(super::facts::FactsArgs),
     /// Approve a playbook run, or list pending approvals
     Approve(approvals::ApproveArgs),
+    /// List and revoke standing approvals
+    Standing(super::standing::StandingArgs),
     /// Deny a playbook run
     Deny(approvals::DenyArgs),
     /// List, show, lint, run and publish playbooks
@@ -416,6 +418,9 @@ pub(crate) struct DemoArgs {
     /// Inject only faults whose name or service contains this text; repeatable
     #[arg(long, value_name = "FAULT")]
     pub(crate) only: Vec<String>,
+    /// Show instead how Hale learns a person's fix, and then repeats it alone
+    #[arg(long, conflicts_with_all = ["nodes", "keep", "only"])]
+    pub(crate) second_time: bool,
 }
 
 /// The subcommands of `hale decision`.

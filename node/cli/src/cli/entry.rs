@@ -57,6 +57,7 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
                 keep: args.keep,
                 nodes: usize::from(args.nodes),
                 only: args.only,
+                second_time: args.second_time,
             };
             demo::run(options).await.map_err(Into::into)
         }

@@ -30,7 +30,7 @@ pub(super) struct Member {
     pub(super) host: String,
     pub(super) data_dir: PathBuf,
     pub(super) api: NodeClient,
-    config: PathBuf,
+    pub(super) config: PathBuf,
     log: PathBuf,
     /// The arguments, which are the same at every start.
     args: Vec<String>,

@@ -240,11 +240,17 @@ impl Screen {
         }
     }
 
-    pub(super) fn summary(&mut self, is_good: bool, summary: &Value, keep: bool) {
+    /// Prints a value, but only with `--json`.
+    pub(super) fn json(&self, value: &Value) {
         if self.json {
             let mut out = std::io::stdout().lock();
-            writeln!(out, "{summary:#}").and_then(|()| out.flush()).ok();
-            return;
+            writeln!(out, "{value:#}").and_then(|()| out.flush()).ok();
+        }
+    }
+
+    pub(super) fn summary(&mut self, is_good: bool, summary: &Value, keep: bool) {
+        if self.json {
+            return self.json(summary);
         }
         let seconds = summary["seconds"].as_f64().unwrap_or_default();
         let count = summary["faults"].as_array().map_or(0, Vec::len);

@@ -15,6 +15,10 @@ pub(super) const GOOD_CONFIG: &str = "timeout_ms = 2000\n";
 const NEW_CONFIG: &str = "timeout_ms = 5000\n";
 pub(super) const GOOD_SCRIPT: &str = "rate=19\n";
 const BAD_SCRIPT: &str = "rate=(19\n";
+/// A file in a service's directory, which makes its dependents fail until it starts again.
+const STUCK: &str = "stuck";
+/// A link to the directory of the service on which one depends.
+const UPSTREAM: &str = "upstream";
 
 pub(super) fn pid_file(dir: &Path) -> PathBuf {
     dir.join("service.pid")
@@ -69,6 +73,7 @@ pub(super) fn deploy(dir: &Path, port: u16) -> Result<(), DemoError> {
 /// Serves `200 ok` on loopback, and deadlocks on SIGUSR1. Implements `hale demo-service run`.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
     write(&pid_file(dir), &std::process::id().to_string())?;
+    fs::remove_file(dir.join(STUCK)).ok();
     let timeout = read_config(&config_file(dir))?;
     let loaded = std::process::Command::new("/bin/sh")
         .arg(script(dir))
@@ -94,9 +99,12 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
         let Ok((stream, _)) = accepted else {
             continue;
         };
+        let is_failing = dir.join(UPSTREAM).join(STUCK).exists();
         tokio::spawn(async move {
             // The timeout drops a client that sends nothing.
-            tokio::time::timeout(timeout, answer(stream)).await.ok();
+            tokio::time::timeout(timeout, answer(stream, is_failing))
+                .await
+                .ok();
         });
     }
 }
@@ -108,12 +116,15 @@ async fn deadlock() {
     let _never = lock.lock().await;
 }
 
-async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
+async fn answer(mut stream: TcpStream, is_failing: bool) -> std::io::Result<()> {
     let mut request = [0; 2048];
     if stream.read(&mut request).await? == 0 {
         return Ok(());
     }
-    let response = "HTTP/1.1 200 OK\r\ncontent-length: 3\r\nconnection: close\r\n\r\nok\n";
+    let response = match is_failing {
+        true => "HTTP/1.1 500 Failed\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
+        false => "HTTP/1.1 200 OK\r\ncontent-length: 3\r\nconnection: close\r\n\r\nok\n",
+    };
     stream.write_all(response.as_bytes()).await
 }
 
@@ -198,6 +209,16 @@ pub(super) fn hang(dir: &Path) -> Result<(), DemoError> {
         pid(dir).ok_or_else(|| DemoError::Failed("the demo's service is not running".into()))?;
     rustix::process::kill_process(pid, rustix::process::Signal::USR1)
         .map_err(|e| cannot("signal the demo's service")(e.into()))
+}
+
+/// Makes the service in `dir` depend on another, without a connection that would show it.
+pub(super) fn depend(dir: &Path, upstream: &Path) -> std::io::Result<()> {
+    std::os::unix::fs::symlink(upstream, dir.join(UPSTREAM))
+}
+
+/// Makes the dependents of a service fail until it is restarted.
+pub(super) fn wedge(dir: &Path) -> Result<(), DemoError> {
+    write(&dir.join(STUCK), "")
 }
 
 /// Waits until the service answers.

@@ -5,6 +5,7 @@ use crate::demo::fleet::{Fleet, Member};
 use crate::demo::ports::FreePorts;
 use crate::demo::postgres::{self, Cluster};
 use crate::demo::screen::Screen;
+use crate::demo::second_time::{self, Site};
 use crate::demo::{DemoError, cannot, service};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -23,11 +24,17 @@ pub(super) struct World {
     pub(super) fleet: Fleet,
     /// The index of the node that hosts the services.
     pub(super) affected: usize,
+    /// The further services of each node, for `--second-time`.
+    pub(super) sites: Vec<Site>,
 }
 
 impl World {
     /// Starts the services and configures the nodes, but does not start them.
-    pub(super) async fn build(screen: &mut Screen, nodes: usize) -> Result<Self, DemoError> {
+    pub(super) async fn build(
+        screen: &mut Screen,
+        nodes: usize,
+        has_sites: bool,
+    ) -> Result<Self, DemoError> {
         let dir = std::env::temp_dir().join(format!("hale-demo-{}", std::process::id()));
         let mut ports = FreePorts::new();
         let mut world = Self {
@@ -40,6 +47,7 @@ impl World {
             postgres: None,
             busy: None,
             writer: None,
+            sites: vec![],
         };
         std::fs::create_dir_all(world.dir.join("reports"))
             .map_err(cannot("create a scratch directory"))?;
@@ -69,6 +77,9 @@ impl World {
         }
         world.keep_a_session_busy().await?;
         world.fleet.configure(world.affected, &world.services()?)?;
+        if has_sites {
+            world.sites = second_time::install(&world, &mut ports).await?;
+        }
         Ok(world)
     }
 

@@ -110,10 +110,17 @@ impl Ledger {
                 state: known.state,
             });
         }
+        let standing = match approve {
+            true => self.standing_after(known, &entry)?,
+            false => None,
+        };
         let decided_by = match permissions::actor_of(&entry) {
             Some(actor) if approve && self.rules() >= RULES_WITH_USERS => self.vote(id, actor)?,
             _ => Some(by),
         };
+        if let Some(standing) = standing {
+            self.put_standing(standing);
+        }
         if let Some(stored) = self.approvals.get_mut(id).filter(|_| decided_by.is_some()) {
             stored.approval.answered_by = decided_by;
             self.transition(index, id, state, &mut out);

@@ -35,6 +35,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::PlannedStop { node, .. }
         | Command::Signals { node, .. }
         | Command::Trial { node, .. }
+        | Command::Learn { node, .. }
         | Command::Participation { node, .. }
         | Command::Archived { node, .. }
         | Command::EndLook { node, .. } => return node == from,

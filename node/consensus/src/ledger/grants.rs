@@ -28,6 +28,7 @@ impl Ledger {
             return Err(Refusal::Frozen { by, reason });
         }
         self.check_approval(&request)?;
+        let standing = self.standing_of(&request)?;
         self.check_queue_owner(&request)?;
         let candidate = self.rollout_candidate(&request);
         if let Some(stopped) = candidate
@@ -43,6 +44,7 @@ impl Ledger {
 
         let budgets = self.budgets_of(request.service.as_ref());
         let granted = self.grant(index, request, &budgets);
+        self.start_standing_run(standing, self.head.last_fence);
         if let Some(candidate) = candidate {
             self.start_trial(index, self.head.last_fence, candidate);
         }
@@ -287,6 +289,7 @@ impl Ledger {
         }
         self.touched.insert(Row::Grant(fence));
         self.count(&lease, outcome);
+        self.close_standing_run(&lease, (disposition, outcome), &entry);
         let mut out = Applied::nothing();
         self.end_wait(&lease.execution, &mut out);
         self.write_record(entry, Some(&lease), &mut out);

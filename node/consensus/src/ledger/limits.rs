@@ -108,3 +108,11 @@ pub const MAX_SIGNALS: usize = 2048;
 pub const MAX_RELAYED_SERIES: usize = 500;
 /// The maximum number of status entries of one upstream.
 pub const MAX_SOURCE_STATUSES: usize = 16;
+/// The maximum number of standing approvals that have not ended.
+pub const MAX_STANDING: usize = 1024;
+/// The number of hosts whose last run a standing approval keeps.
+pub const MAX_STANDING_RUNS: usize = 64;
+/// The maximum number of learned fixes. A new one replaces the oldest.
+pub const MAX_LEARNED: usize = 1024;
+/// The largest encoded learned fix, in bytes.
+pub const MAX_LEARNED_BYTES: usize = 16 << 10;

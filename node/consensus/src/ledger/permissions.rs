@@ -63,6 +63,16 @@ impl Ledger {
                 }
                 (hosts, service) => Requirement::Hosts(Role::Operator, hosts, service),
             },
+            // A node ends one by itself after a relapse.
+            Command::EndStanding { .. } if !body["by"].is_null() => {
+                match self.standing_named_by(body) {
+                    Some(known) => {
+                        let (host, service) = (known.host.clone(), known.service.clone());
+                        Requirement::Role(Role::Operator, Some(host), Some(service))
+                    }
+                    None => cluster(Role::Operator),
+                }
+            }
             Command::Freeze { .. } => cluster(Role::Operator),
             Command::Maintenance { .. } => stated_target(Role::Operator),
             Command::Note { .. } if !body["closed"].is_null() => stated_target(Role::Operator),
@@ -221,6 +231,15 @@ impl Ledger {
                 "the entry misstates the identity or role of {}",
                 caller.actor.name
             ));
+        }
+
+        // A standing approval reaches as far as the scope that its answer states.
+        if self.rules() >= super::RULES_WITH_STANDING
+            && !caller.scope.is_everything()
+            && super::standing::stated_scope(&body).is_some_and(|scope| scope != caller.scope)
+        {
+            let name = &caller.actor.name;
+            return forbidden(format!("the entry misstates the scope of {name}"));
         }
         match (requirement, proof) {
             (Requirement::Role(role, ..) | Requirement::Hosts(role, ..), _)

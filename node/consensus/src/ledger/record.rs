@@ -117,6 +117,7 @@ impl Ledger {
         sighting: Sighting,
     ) -> Result<Applied, Refusal> {
         self.check_sender(&node, RULES_WITH_EDITIONS)?;
+        self.follow_sighting(&node, (&key.0, key.1.as_ref()), sighting);
         let mut delta = History::default();
         match sighting {
             Sighting::WentAway => delta.went_away = 1,
@@ -170,6 +171,9 @@ impl Ledger {
             // History from before the first reported version is assumed to belong to it.
             if known.is_some() {
                 self.reset_history(&playbook);
+                self.end_standing("its playbook has changed", |one| {
+                    one.playbook == playbook && one.digest != digest
+                });
             }
             self.touched.insert(Row::Edition(playbook.clone()));
             self.editions.insert(playbook, digest);

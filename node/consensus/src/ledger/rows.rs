@@ -103,6 +103,10 @@ pub enum Row {
     VotingToken(TokenId),
     /// A node whose token granted no vote.
     Reserve(NodeId),
+    /// A standing approval.
+    Standing(ApprovalId),
+    /// What ended the outage of an incident.
+    Learned(hale_model::IncidentId),
 }
 
 /// An error in encoding or decoding the ledger's state.
@@ -182,6 +186,8 @@ enum Content {
     TokenTerms(TokenId, hale_model::ledger::TokenTerms),
     VotingToken(TokenId),
     Reserve(NodeId),
+    Standing(super::standing::Stored),
+    Learned(hale_model::learned::LearnedFix),
 }
 
 impl Content {
@@ -260,6 +266,8 @@ impl Ledger {
         names.extend(self.token_terms.keys().cloned().map(Row::TokenTerms));
         names.extend(self.voting_tokens.iter().cloned().map(Row::VotingToken));
         names.extend(self.reserves.iter().copied().map(Row::Reserve));
+        names.extend(self.standing.keys().cloned().map(Row::Standing));
+        names.extend(self.learned.keys().cloned().map(Row::Learned));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -327,6 +335,8 @@ impl Ledger {
                 let earned = self.earned.get(&(p.clone(), s.clone()));
                 earned.map(|e| Content::Earned(p.clone(), s.clone(), e.clone()))
             }
+            Row::Standing(id) => self.standing.get(id).cloned().map(Content::Standing),
+            Row::Learned(id) => self.learned.get(id).cloned().map(Content::Learned),
             Row::Note(d) => self.notes.get(d).cloned().map(Content::Note),
             Row::Uncounted(f) => self.uncounted.get(f).copied().map(Content::Uncounted),
             Row::Outbox(row) => self.outbox.content(row).map(Content::Outbox),

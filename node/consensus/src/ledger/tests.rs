@@ -24,6 +24,7 @@ mod rollout;
 mod roster;
 mod shared_leases;
 mod signals;
+mod standing;
 
 use super::*;
 use hale_audit::recovery::{Cause, Recovery};

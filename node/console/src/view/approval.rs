@@ -160,6 +160,9 @@ fn form(v: &Visit, requests: &[ApprovalView], path: &str, (field, plans): (&str,
             div.actions {
                 @if !has_approved && !is_frozen { button.primary #{ "approve-" (id) } name="answer" value="approve" { "Approve" @if requests.len() > 1 { " all " (requests.len()) } } }
                 button name="answer" value="deny" { "Deny" }
+                @if !has_approved && !is_frozen && requests.iter().all(|r| r.review.may_stand()) {
+                    button name="answer" value="always" title="If this run works, Hale does it alone from then on" { "Approve always" }
+                }
             }
         }
     }

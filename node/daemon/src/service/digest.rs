@@ -2,11 +2,13 @@
 
 use super::NodeState;
 use hale_api::Problem;
+use hale_audit::stats;
 use hale_cluster::remote::{Request, Response};
 use hale_consensus::Ledger;
 use hale_model::history::{self, DailyDigest, HostHistory};
 use hale_model::{HostName, NodeId, Timestamp};
 use hale_support::{next_tick, now};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,12 +55,26 @@ impl NodeState {
     /// Returns the digest of the last 24 hours.
     pub(super) async fn current_digest(&self) -> DailyDigest {
         let from = now().minus(DAY);
-        let (histories, silent) = self.histories(from).await;
-        let mut digest = DailyDigest::of(&history::incidents(&histories), from, now(), silent);
+        let (histories, silent) = self.histories(now().minus(stats::REPEAT_PERIOD)).await;
+        let mut digest = self.compile_digest(&histories, from..now(), silent);
         digest.add_risks(&histories);
         self.consensus
             .read_stale(|ledger| digest.add_problems(ledger.notes()));
         digest
+    }
+
+    fn compile_digest(
+        &self,
+        histories: &[HostHistory],
+        period: Range<Timestamp>,
+        silent: Vec<HostName>,
+    ) -> DailyDigest {
+        let incidents = history::incidents(histories);
+        let month = period.end.minus(stats::REPEAT_PERIOD)..period.end;
+        DailyDigest {
+            most_paged: stats::most_paged(&incidents, &month, &self.settled_incidents()),
+            ..DailyDigest::of(&incidents, period.start, period.end, silent)
+        }
     }
 
     /// The leader sends the digest. If it has no receiver for it, the first live node with one does.
@@ -75,13 +91,13 @@ impl NodeState {
     }
 
     async fn send_digest(&self, due: Timestamp) {
-        let (histories, silent) = self.histories(due.minus(MAX_PERIOD)).await;
+        let (histories, silent) = self.histories(due.minus(stats::REPEAT_PERIOD)).await;
         // A host that did not respond may have sent yesterday's digest.
         let earliest = due.minus(if silent.is_empty() { MAX_PERIOD } else { DAY });
         let earlier = histories.iter().filter_map(|history| history.digest_until);
         let last = earlier.filter(|until| *until <= now()).max();
         let from = last.unwrap_or(due.minus(DAY)).max(earliest);
-        let mut digest = DailyDigest::of(&history::incidents(&histories), from, due, silent);
+        let mut digest = self.compile_digest(&histories, from..due, silent);
         let has_new_problem = self
             .consensus
             .read_stale(|ledger| digest.add_problems(ledger.notes()));

@@ -77,7 +77,7 @@ impl IncidentBackend for NodeBackend {
             &self.node.key,
             &caller,
             id,
-            approve,
+            acting::Choice::of(approve, request.always),
             plan,
             &request.reason,
         )
@@ -157,6 +157,7 @@ impl NodeState {
             outcome: self.outcome(&id),
             entry: self.cache.outcome(&id).map(|cached| cached.entry),
             recorded: None,
+            resolution: self.history.resolution(&id),
         };
         let has_lease = view.execution.iter().any(|run| run.fence.is_some());
         let is_blocked = !has_lease && self.consensus.metrics().leader.is_none();
@@ -172,6 +173,11 @@ impl NodeState {
             let mut briefing = Briefing::of(&view.incident, &activity);
             if view.execution.is_some() && !has_lease {
                 briefing.mark_preparing(&activity);
+            }
+            if let Some(resolution) = &view.resolution {
+                briefing = briefing
+                    .with_resolution(resolution)
+                    .with_commands(&id, resolution);
             }
             briefing.with_withdrawal(&view.incident, act)
         });

@@ -101,10 +101,8 @@ fn completed(mut message: Message, alert: Option<&Alert>, ledger: &Ledger) -> Me
     if shared.is_some() || alert.detail.root.is_some() {
         *briefing = alert.complete(briefing.clone(), 0);
         if let Some(shown) = shared {
-            let (id, plan) = (
-                &alert.id,
-                hale_model::review::Review::of(shown).outline(&shown.playbook),
-            );
+            let review = hale_model::review::Review::of(shown);
+            let (id, plan) = (&alert.id, review.outline(&shown.playbook));
             briefing.next = vec![
                 NextStep::new(
                     format!("hale approve {id} --plan {plan}"),
@@ -115,6 +113,8 @@ fn completed(mut message: Message, alert: Option<&Alert>, ledger: &Ledger) -> Me
                     "denies all requests of this alert",
                 ),
             ];
+            let always = NextStep::always(&format!("{id} --plan {plan}"));
+            briefing.next.extend(review.may_stand().then_some(always));
         }
         notice.text = briefing.text();
         notice.next = Vec::from_iter(briefing.next.iter().map(NextStep::quoted)).join("\n");

@@ -13,8 +13,9 @@ use hale_executor::guards::{AUTO_REVERT, AutoRevert, NOT_EXTENDED, Permit};
 use hale_model::briefing::reasons::NEVER_TESTED;
 use hale_model::change::Part;
 use hale_model::history::Restriction;
+use hale_model::learned::LEARNED_PLAYBOOK;
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
-use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
+use hale_model::{NodeMode, PlaybookName, Route, ServiceName, Timestamp};
 use hale_playbooks::Impact;
 use std::collections::BTreeSet;
 
@@ -49,8 +50,16 @@ impl Levels<'_> {
 
     /// Returns the level, and the policy with its thresholds and the reason for the level.
     pub fn of(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, Policy) {
-        let (level, policy, _) = self.with_restriction(playbook, service);
-        (level, policy)
+        let standing = self.standing(playbook, service);
+        let (level, policy, _) = self.with_restriction(playbook, service, !standing.is_empty());
+        (level, Policy { standing, ..policy })
+    }
+
+    /// Returns whether a standing approval would let a playbook run unattended.
+    fn may_stand(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+        let entry = self.library.get(playbook).map(|known| known.entry());
+        entry.is_some_and(|own| own.idempotent && own.max_route == Route::Execute)
+            && self.with_restriction(playbook, service, true).0 == Level::Auto
     }
 
     /// Returns what an operator would have to change for a playbook to run unattended.
@@ -59,7 +68,7 @@ impl Levels<'_> {
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
     ) -> Restriction {
-        let (_, policy, restriction) = self.with_restriction(playbook, service);
+        let (_, policy, restriction) = self.with_restriction(playbook, service, false);
         match self.library.get(playbook) {
             Some(known) if known.entry().max_route < policy.max_route => Restriction::Fixed,
             _ => restriction,
@@ -70,6 +79,7 @@ impl Levels<'_> {
         &self,
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
+        has_standing: bool,
     ) -> (Level, Policy, Restriction) {
         let decision = &self.config.decision;
         let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
@@ -80,6 +90,9 @@ impl Levels<'_> {
                 "set in `[[decision.rules]]`".into(),
                 format!("a rule in the configuration restricts {playbook}"),
             ),
+            None if has_standing && !self.is_switched_off(playbook, service) => {
+                (Level::Auto, "a standing approval".into(), String::new())
+            }
             None => match self.within_safe_mode(playbook, service) {
                 (Level::Auto, ..) if self.lacks_extension(playbook, service) => asks(NOT_EXTENDED),
                 (Level::Auto, ..) if self.stands_in(playbook, service) => {
@@ -119,7 +132,11 @@ impl Levels<'_> {
         let mut source = Restriction::Level;
         let mut execute = ruled.execute_at.unwrap_or(decision.execute_at);
         let mut ask = ruled.ask_at.unwrap_or(decision.ask_at);
-        for (subject, rule) in self.inherited(playbook, service) {
+        let mut inherited = self.inherited(playbook, service);
+        if has_standing || self.is_extended(playbook) || playbook.as_str() == LEARNED_PLAYBOOK {
+            inherited.extend(self.rules_for_restarts(playbook, service));
+        }
+        for (subject, rule) in inherited {
             if let Some(level) = rule.level.filter(|level| *level < configured.0) {
                 let why = format!("a rule restricts {subject}");
                 configured = (level, why.clone(), why);
@@ -156,8 +173,7 @@ impl Levels<'_> {
     }
 
     /// Returns the rules that can only restrict a playbook, each with what it names: a retired
-    /// playbook that this one replaces on the service, a restart that an extended repair includes, or
-    /// the service's socket.
+    /// playbook that this one replaces on the service, or the service's socket.
     fn inherited(
         &self,
         playbook: &PlaybookName,
@@ -176,12 +192,10 @@ impl Levels<'_> {
         });
         let of_socket = autonomy::of_socket(rules, &place);
         let of_socket = ("the service's socket".to_owned(), of_socket);
-        found
-            .chain([of_socket])
-            .chain(self.rules_for_restarts(playbook, service))
-            .collect()
+        found.chain([of_socket]).collect()
     }
 
+    /// Returns the rules for the plain restarts, which a playbook that includes one must not circumvent.
     fn rules_for_restarts(
         &self,
         playbook: &PlaybookName,
@@ -192,7 +206,7 @@ impl Levels<'_> {
             .library
             .get(playbook)
             .is_some_and(|k| k.entry().restarts);
-        if rules.is_empty() || !restarts || !self.is_extended(playbook) {
+        if rules.is_empty() || !restarts {
             return vec![];
         }
 
@@ -246,11 +260,15 @@ impl Levels<'_> {
         Permit {
             mode: decision.mode(),
             // A `change` playbook reaches the guards unattended only with the level to run.
-            may_change: decision.mode() == NodeMode::Auto || is_ruled || self.is_change(playbook),
+            may_change: decision.mode() == NodeMode::Auto
+                || is_ruled
+                || self.is_change(playbook)
+                || !self.standing(playbook, service).is_empty(),
+            may_stand: self.may_stand(playbook, service),
             may_reverse: is_ruled && decision.rules.iter().any(names_playbook),
             auto_revert: self.auto_revert(service),
             has_extended_repairs: self.has_extended_repairs(),
-            may_restart: self.of(playbook, service).0 == Level::Auto,
+            may_restart: self.with_restriction(playbook, service, false).0 == Level::Auto,
             // Restores that were measured safe earn no trust for those that are not.
             is_trusted: decision.mode() == NodeMode::Auto
                 || is_ruled
@@ -340,7 +358,11 @@ impl Levels<'_> {
 
     /// Returns whether a general playbook would act on the discovered SSH server. A change that shuts
     /// out Hale's probe may be meant to do so.
-    fn may_undo_hardening(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+    pub(super) fn may_undo_hardening(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> bool {
         let ssh = self.config.decision.ssh_service.as_deref();
         let loaded = self.library.get(playbook);
         service.is_some_and(|service| Some(service.as_str()) == ssh)

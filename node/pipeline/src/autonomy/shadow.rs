@@ -178,6 +178,7 @@ mod tests {
             top_consumers: vec![],
             signature: Digest::ZERO,
             recurrence_30d: 0,
+            earlier_fix: None,
         }
     }
 
@@ -200,6 +201,7 @@ mod tests {
             idempotent: true,
             targets: None,
             proposed: None,
+            standing_approval: None,
         };
         let at = incident.opened_at;
         ExecutionReport {

@@ -64,6 +64,7 @@ impl Levels<'_> {
             };
             let is_chosen = loaded.is_ranked()
                 || self.is_extended(&p.name)
+                || !self.standing(&p.name, service).is_empty()
                 || is_last_resort && self.may_restart(service, own.unwrap_or_default());
             (applies && is_chosen).then_some(())?;
             Some(UnattendedUse {

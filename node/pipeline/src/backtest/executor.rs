@@ -162,6 +162,7 @@ impl VirtualNode<'_> {
             verdict: None,
             earlier: vec![],
             conclusion: None,
+            standing: None,
         };
         self.report(id, NoticeKind::Unresolved(status), Activity::Ended(ending));
         // A request keeps its incident open until it ends.

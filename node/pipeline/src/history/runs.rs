@@ -2,55 +2,86 @@
 
 use hale_model::history::MIN_OUTAGE;
 use hale_model::{IncidentId, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How long after a successful run its incident's symptoms may take to end.
 const RECOVERY_PERIOD: Duration = Duration::from_secs(120);
 /// Limit on remembering a run whose end was not reported.
 const MAX_RUN_TIME: Duration = Duration::from_secs(2 * 3600);
+/// Limit on the remembered runs.
+const MAX_RUNS: usize = 64;
 
-/// The latest run of each incident that has changed the host.
+/// The runs that have changed the host, oldest first.
 #[derive(Default)]
-pub(super) struct Runs(BTreeMap<IncidentId, Run>);
+pub(super) struct Runs(VecDeque<Run>);
 
 struct Run {
+    incident: IncidentId,
     began_at: Timestamp,
-    /// Until when it explains a recovery of its own incident.
-    until: Timestamp,
-    has_ended: bool,
+    /// Its end, and whether it helped.
+    end: Option<(Timestamp, bool)>,
+}
+
+impl Run {
+    /// Returns until when it explains a recovery of its own incident.
+    fn explains_until(&self) -> Timestamp {
+        match self.end {
+            None => self.began_at.plus(MAX_RUN_TIME),
+            Some((at, true)) => at.plus(RECOVERY_PERIOD),
+            // A rollback may restart the service too.
+            Some((at, false)) => at.plus(MIN_OUTAGE),
+        }
+    }
 }
 
 impl Runs {
     pub(super) fn begin(&mut self, id: &IncidentId, now: Timestamp) {
-        self.0.retain(|_, run| run.until > now);
-        let run = Run {
+        self.end(id, false, now);
+        if self.0.len() >= MAX_RUNS {
+            self.0.pop_front();
+        }
+        self.0.push_back(Run {
+            incident: id.clone(),
             began_at: now,
-            until: now.plus(MAX_RUN_TIME),
-            has_ended: false,
-        };
-        self.0.insert(id.clone(), run);
+            end: None,
+        });
     }
 
     pub(super) fn end(&mut self, id: &IncidentId, is_success: bool, now: Timestamp) {
-        if let Some(run) = self.0.get_mut(id).filter(|run| !run.has_ended) {
-            // A rollback may restart the service too.
-            let period = if is_success {
-                RECOVERY_PERIOD
-            } else {
-                MIN_OUTAGE
-            };
-            (run.until, run.has_ended) = (now.plus(period), true);
+        if let Some(run) = self.0.iter_mut().rfind(|run| run.incident == *id) {
+            run.end.get_or_insert((now, is_success));
         }
+    }
+
+    fn latest_of(&self, id: &IncidentId) -> Option<&Run> {
+        self.0.iter().rfind(|run| run.incident == *id)
     }
 
     /// Returns the incident whose run explains why this one has recovered now.
     pub(super) fn behind(&self, id: &IncidentId, now: Timestamp) -> Option<&IncidentId> {
-        let own = self.0.get_key_value(id).filter(|(_, run)| run.until > now);
-        let latest = self.0.iter().max_by_key(|(_, run)| run.began_at);
-        own.or(latest.filter(|(_, run)| !run.has_ended || now.since(run.began_at) < MIN_OUTAGE))
-            .filter(|(_, run)| run.until > now)
-            .map(|(id, _)| id)
+        let explains = |run: &&Run| run.explains_until() > now;
+        let is_recent = |run: &&Run| run.end.is_none() || now.since(run.began_at) < MIN_OUTAGE;
+        let own = self.latest_of(id).filter(explains);
+        let run = own.or(self.0.back().filter(is_recent).filter(explains));
+        run.map(|run| &run.incident)
+    }
+
+    pub(super) fn has_failed(&self, id: &IncidentId) -> bool {
+        self.latest_of(id)
+            .is_some_and(|run| matches!(run.end, Some((_, false))))
+    }
+
+    pub(super) fn has_acted_for(&self, id: &IncidentId) -> bool {
+        self.latest_of(id).is_some()
+    }
+
+    pub(super) fn was_acting(&self, at: Timestamp) -> bool {
+        let covers = |run: &Run| {
+            let until = run.end.map_or(run.explains_until(), |(end, _)| end);
+            (run.began_at..=until).contains(&at)
+        };
+        self.0.iter().any(covers)
     }
 }
 

@@ -119,7 +119,7 @@ impl Cluster for Node {
                 &self.key,
                 &caller,
                 id.clone(),
-                click.is_approval,
+                acting::Choice::of(click.is_approval, click.is_always),
                 plan,
                 "",
             )
@@ -137,7 +137,13 @@ impl Cluster for Node {
                 Ok(_) if waits => lines.push(format!(
                     "{host}Approved by {name}. Another approver is needed."
                 )),
-                Ok(_) => lines.push(format!("{host}Approved by {name}.")),
+                Ok(view) => {
+                    let outlook = view.standing.map(|one| format!(" {}", one.outlook()));
+                    lines.push(format!(
+                        "{host}Approved by {name}.{}",
+                        outlook.unwrap_or_default()
+                    ));
+                }
             }
         }
         match lines.is_empty() {

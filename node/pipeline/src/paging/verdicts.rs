@@ -53,6 +53,8 @@ impl Context {
                     this.deps
                         .history
                         .change(&examination.incident, |known| known.harm.still_fails(now()));
+                } else {
+                    this.learning.settled().await;
                 }
                 this.paging
                     .on(&examination.incident, Event::Examined(verdict));
@@ -77,7 +79,7 @@ impl Context {
         self.known_good.monitoring.report(service.as_str())
     }
 
-    fn is_watched(&self, service: &ServiceName) -> bool {
+    pub(crate) fn is_watched(&self, service: &ServiceName) -> bool {
         let config = self.deps.config.current();
         config.executor.services.contains_key(service)
     }

@@ -74,6 +74,7 @@ fn an_outage_is_announced_once_for_each_plan_and_at_its_end() {
         verdict: None,
         earlier: vec![],
         conclusion: None,
+        standing: None,
     });
     assert_eq!(due(16, &incident, &success, false), None);
     incident.symptoms[0].ended_at = Some(Timestamp::from_secs(17));
@@ -150,6 +151,7 @@ fn long_text_leaves_the_change_and_the_command_and_is_not_public() {
             clauses: vec![error],
             ..Reasons::default()
         },
+        may_stand: false,
     });
 
     let notice = wording::notice(&incident, &Briefing::of(&incident, &request), &request);
@@ -183,6 +185,7 @@ fn a_request_that_runs_by_itself_says_when_and_how_to_stop_it() {
             awaits_rest: true,
             ..Reasons::default()
         },
+        may_stand: false,
     });
     let notice = wording::notice(&incident, &Briefing::of(&incident, &request), &request);
     let plan = "Hale will run config_restore once the change has rested";

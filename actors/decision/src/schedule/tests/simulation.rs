@@ -445,6 +445,7 @@ impl Simulation {
             grounds: None,
             remarks: vec![],
             took_us: 0,
+            standing: None,
         };
         if let Some((name, limit, until)) = self.objection
             && until.is_none_or(|until| self.second < until)

@@ -141,6 +141,16 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Approver, Reach::Any)
             .body(json::<AnswerRequest>())
             .json(|c| h::answer(c, false)),
+        get("/v1/standing-approvals", "standing_approvals")
+            .about("Lists the standing approvals with their approvers, uses and last runs")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::standing_approvals),
+        delete("/v1/standing-approvals/{id}", "revoke_standing")
+            .about("Revokes a standing approval, so that its remedy needs approval again")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<ByRequest>())
+            .json(async |c| c.backend().revoke_standing(c.part("id")?, c.body()?).await),
         post("/v1/alerts/{id}/approve", "approve_alert")
             .about("Approves the given plans of an alert, and reports each result")
             .needs(Role::Approver, Reach::Any)

@@ -74,6 +74,7 @@ pub(super) async fn answer(
             .map(|a| (a.id.clone(), a.plan_digest))
             .collect(),
         reason: response.reason,
+        always: response.is_always,
     };
     let mut answers: AlertAnswers = client.post(&format!("{path}/{word}"), &request).await?;
     answers.results.sort_by(|a, b| a.host.cmp(&b.host));
@@ -126,7 +127,13 @@ fn report(result: &AlertAnswer, out: &Out) -> Result<(), CliError> {
             format!("Recorded for {host}; its plan waits for another approver"),
         ),
         (_, Some(ApprovalState::Denied)) => (Style::Warn, format!("Denied for {host}")),
-        _ => (Style::Good, format!("Approved for {host}")),
+        _ => match &result.standing {
+            Some(one) => (
+                Style::Good,
+                format!("Approved for {host}. {}", one.outlook()),
+            ),
+            None => (Style::Good, format!("Approved for {host}")),
+        },
     };
     out.wrapped("", &out.paint(style, &text))
 }

@@ -19,13 +19,15 @@ use std::process::ExitCode;
 Examples:
   hale playbook new shop_cache_clear
   hale playbook new cache_clear --service shop --dir playbooks
+  hale playbook new shop_unlock --from-incident inc_20260212_112600_a8f3b2c1
   hale playbook new shop_unlock --from-incident inc_20260212_112600_a8f3b2c1 --script unlock.sh
 
 Writes NAME.yaml and NAME.test.yaml. It never overwrites a file.
 
 With --from-incident, the playbook matches that incident's fault on any host, runs the script and
-verifies that the symptom has ended. A script outside the directory is copied into it. Only this
-form needs a node.")]
+verifies that the symptom has ended. A script outside the directory is copied into it. Without
+--script, the script is a draft that has the outage's sudo commands as comments. Only this form
+needs a node.")]
 pub(crate) struct NewArgs {
     /// Playbook name: lowercase words joined by `_`
     name: String,
@@ -36,12 +38,7 @@ pub(crate) struct NewArgs {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Incident whose fault the playbook is for, from `hale incidents --state all`
-    #[arg(
-        long,
-        value_name = "ID",
-        requires = "script",
-        conflicts_with = "service"
-    )]
+    #[arg(long, value_name = "ID", conflicts_with = "service")]
     from_incident: Option<IncidentId>,
     /// Script that fixes the fault, of at most 32 KiB
     #[arg(long, value_name = "FILE", requires = "from_incident")]
@@ -56,8 +53,10 @@ pub(super) async fn run(args: NewArgs, globals: &Globals, out: &Out) -> Exit {
             "use lowercase words joined by `_`, such as `shop_cache_clear`",
         )
     })?;
-    let draft = match args.from_incident.zip(args.script) {
-        Some((id, script)) => Some(from_incident::draft(&name, &id, &script, &dir, globals).await?),
+    let draft = match &args.from_incident {
+        Some(id) => {
+            Some(from_incident::draft(&name, id, args.script.as_deref(), &dir, globals).await?)
+        }
         None => None,
     };
     let texts = draft.as_ref().map_or(&sample, |draft| &draft.texts);

@@ -24,6 +24,23 @@ pub(super) fn print(stats: &Stats, out: &Out) -> Result<(), CliError> {
         table.print(out)?;
         out.line("")?;
     }
+
+    if !all.autonomy_by_period.is_empty() {
+        let mut table = Table::new(["FIXED ALONE", ">FIRST OUTAGES", ">REPEATED OUTAGES"]);
+        for (period, shares) in outages::shares(all) {
+            table.row([plain(period), plain(shares.first), plain(shares.repeated)]);
+        }
+        table.print(out)?;
+        out.line("")?;
+    }
+    if !all.most_paged.is_empty() {
+        out.line("What woke people most often:")?;
+        for outage in &all.most_paged {
+            out.wrapped("  ", &clean(&outage.line()))?;
+        }
+        out.line("")?;
+    }
+
     for suggestion in stats.suggestions.iter().take(out.limit(MAX_ROWS)) {
         out.wrapped("", &clean(&advice(suggestion)))?;
         suggestion

@@ -117,6 +117,12 @@ impl Ledger {
                     .or_default();
                 receipts.insert(receipt.first, receipt);
             }
+            Content::Standing(stored) => {
+                self.standing.insert(stored.standing.id.clone(), stored);
+            }
+            Content::Learned(known) => {
+                self.learned.insert(known.fix.incident.clone(), known);
+            }
             Content::Note(note) => {
                 self.notes.insert(note.signature, note);
             }
@@ -149,6 +155,8 @@ impl Ledger {
             Row::Edition(key) => _ = self.editions.remove(&key),
             Row::Look(key) => _ = self.shared_leases.remove(&key),
             Row::Environment(key) => _ = self.environments.remove(&key),
+            Row::Standing(key) => _ = self.standing.remove(&key),
+            Row::Learned(key) => _ = self.learned.remove(&key),
             Row::Note(key) => _ = self.notes.remove(&key),
             Row::Uncounted(key) => _ = self.uncounted.remove(&key),
             Row::Window(key) => _ = self.windows.remove(&key),

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 /// A person with a token, or the local token of the node that signs.
 #[derive(Clone)]
-struct Sender {
-    actor: Actor,
+pub(super) struct Sender {
+    pub(super) actor: Actor,
     key: Option<Keypair>,
     node: u8,
 }
 
-fn local(node: u8) -> Sender {
+pub(super) fn local(node: u8) -> Sender {
     Sender {
         actor: Actor::local(&host(node)),
         key: None,
@@ -32,7 +32,7 @@ impl Sender {
         }
     }
 
-    fn entry(&self, kind: EntryKind, mut body: Value) -> Signed {
+    pub(super) fn entry(&self, kind: EntryKind, mut body: Value) -> Signed {
         static NONCE: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
         body["actor"] = json!(self.actor);
         body["nonce"] = NONCE
@@ -54,7 +54,7 @@ impl Sender {
         }
     }
 
-    fn send(&self, ledger: &mut Ledger, command: Command) -> Result<(), String> {
+    pub(super) fn send(&self, ledger: &mut Ledger, command: Command) -> Result<(), String> {
         let command = self.prove(ledger, command);
         let answer = ledger.apply(100, command).answer;
         let copy = ledger.reopened();
@@ -122,11 +122,11 @@ fn user(name: &str, role: Role, scope: Value) -> (User, Sender) {
 
 /// Applies a change with the local token of node 0.
 #[track_caller]
-fn administer(ledger: &mut Ledger, change: AccessChange) {
+pub(super) fn administer(ledger: &mut Ledger, change: AccessChange) {
     local(0).change(ledger, change).unwrap();
 }
 
-fn added(ledger: &mut Ledger, name: &str, role: Role, scope: Value) -> Sender {
+pub(super) fn added(ledger: &mut Ledger, name: &str, role: Role, scope: Value) -> Sender {
     let (user, sender) = user(name, role, scope);
     administer(ledger, AccessChange::UserAdded { user });
     sender
@@ -147,7 +147,7 @@ fn request(ledger: &mut Ledger, requester: Option<&Sender>) {
 }
 
 #[track_caller]
-fn refused(result: Result<(), String>, why: &str) {
+pub(super) fn refused(result: Result<(), String>, why: &str) {
     assert!(
         result.as_ref().is_err_and(|e| e.contains(why)),
         "{result:?}"

@@ -49,6 +49,8 @@ fn allowed_sender(command: &Command) -> (&'static str, Sender) {
         Command::Note { .. } => ("note", Sender::Owner),
         Command::Maintenance { .. } => ("maintenance", Sender::Owner),
         Command::Deploy { .. } => ("deploy", Sender::Owner),
+        Command::EndStanding { .. } => ("end standing", Sender::Owner),
+        Command::Learn { .. } => ("learn", Sender::Owner),
         Command::Outbox { .. } => ("outbox", Sender::Owner),
         Command::Notification { .. } => ("notification", Sender::Owner),
         Command::Publish { .. } => ("publish", Sender::Owner),
@@ -64,7 +66,7 @@ fn allowed_sender(command: &Command) -> (&'static str, Sender) {
         Command::Archived { .. } => ("archived", Sender::Owner),
     }
 }
-const VARIANTS: usize = 49;
+const VARIANTS: usize = 51;
 
 /// Returns one command of each kind, from node 0.
 fn all() -> Vec<Command> {
@@ -74,6 +76,8 @@ fn all() -> Vec<Command> {
     all.extend([
         Command::Voters { entry: token() },
         Command::Deploy { entry: token() },
+        standing::end(&access::local(0)),
+        standing::learn(0, 1, "hung"),
         Command::Handover { entry: token() },
         Command::Checkpoint {
             note: String::new(),

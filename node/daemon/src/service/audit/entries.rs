@@ -97,7 +97,13 @@ impl NodeState {
     }
 
     pub(crate) async fn stats(self: &Arc<Self>, query: StatsQuery) -> Reply<Stats> {
-        let (histories, silent) = self.histories(query.filter.from.unwrap_or_default()).await;
+        // An outage in the range may repeat one before it.
+        let since = query
+            .filter
+            .from
+            .map(|from| from.minus(stats::REPEAT_PERIOD));
+        let (histories, silent) = self.histories(since.unwrap_or_default()).await;
+        let settled = self.settled_incidents();
         self.read_log(move |_, log, history| {
             let (service, playbook) = (
                 query.service.map(String::from),
@@ -111,6 +117,7 @@ impl NodeState {
             for index in log.select(&filter, log.len())? {
                 collector.add(&history.get(index)?);
             }
+            collector.settle(settled);
             collector.add_histories(&histories, &filter);
             Ok(Stats {
                 silent,

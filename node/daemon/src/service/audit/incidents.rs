@@ -225,6 +225,7 @@ fn bare(
 ) -> IncidentView {
     IncidentView {
         briefing: None,
+        resolution: None,
         incident: Incident {
             id,
             host,
@@ -252,6 +253,7 @@ fn bare(
             top_consumers: Vec::new(),
             signature: Digest::ZERO,
             recurrence_30d: 0,
+            earlier_fix: None,
         },
         decision: None,
         execution: None,

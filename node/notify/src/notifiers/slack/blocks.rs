@@ -2,6 +2,7 @@
 
 use crate::notifiers::shorten::{self, Form};
 use crate::text::{self, escaped, truncate};
+use hale_model::briefing::NextStep;
 use hale_model::notify::{Message, NoticeKind};
 use hale_model::{ApprovalId, HostName};
 use serde_json::{Value, json};
@@ -14,6 +15,7 @@ const MAX_EQUAL_REQUESTS: usize = 40;
 const SCOPE_BLOCK: &str = "hale_scope";
 const WARNING_BLOCK: &str = "hale_shortened";
 pub(super) const APPROVE: &str = "hale_approve";
+pub(super) const ALWAYS: &str = "hale_approve_always";
 pub(super) const DENY: &str = "hale_deny";
 
 pub(super) fn plain(text: &str) -> Value {
@@ -66,10 +68,21 @@ pub(in crate::notifiers) fn render(
             json!({"type": "button", "text": plain(label), "action_id": action, "style": style,
                 "value": value})
         };
-        let buttons = [
+        let mut buttons = vec![
             button("Approve", APPROVE, "primary"),
             button("Deny", DENY, "danger"),
         ];
+        let mut steps = notice
+            .detail
+            .briefing
+            .iter()
+            .flat_map(|briefing| &briefing.next);
+        if steps.any(NextStep::is_always) {
+            let label = plain("Approve always");
+            buttons.push(
+                json!({"type": "button", "text": label, "action_id": ALWAYS, "value": value}),
+            );
+        }
         blocks.push(json!({"type": "actions", "elements": buttons}));
     }
     let link = format!("<{}|{}>", escaped(link), text::LINK_LABEL);

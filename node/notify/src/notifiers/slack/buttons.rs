@@ -1,7 +1,7 @@
 //! Handles a click on Approve or Deny. The socket proves that Slack sent it; the configuration
 //! decides what the user may do.
 
-use super::blocks::{self, APPROVE, DENY, plain};
+use super::blocks::{self, ALWAYS, APPROVE, DENY, plain};
 use super::{Slack, word};
 use crate::http::Failure;
 use crate::notifiers::shorten::{self, FORMS};
@@ -27,6 +27,8 @@ pub struct Click {
     pub others: Vec<ApprovalId>,
     /// True to approve, false to deny.
     pub is_approval: bool,
+    /// Whether the approval is a standing one.
+    pub is_always: bool,
 }
 
 /// A `block_actions` payload for one of Hale's buttons.
@@ -39,6 +41,7 @@ pub(crate) struct Pressed {
     plan_digest: Digest,
     others: Vec<ApprovalId>,
     is_approval: bool,
+    is_always: bool,
     message: Value,
 }
 
@@ -55,7 +58,7 @@ impl Pressed {
     pub(crate) fn parse(payload: &Value) -> Option<Self> {
         let action = payload["actions"].get(0)?;
         let is_approval = match (payload["type"].as_str()?, action["action_id"].as_str()?) {
-            ("block_actions", APPROVE) => true,
+            ("block_actions", APPROVE | ALWAYS) => true,
             ("block_actions", DENY) => false,
             _ => return None,
         };
@@ -69,6 +72,7 @@ impl Pressed {
             plan_digest,
             others,
             is_approval,
+            is_always: action["action_id"] == ALWAYS,
             message: payload["message"].clone(),
         })
     }
@@ -89,6 +93,7 @@ impl Slack {
             plan_digest: pressed.plan_digest,
             others: pressed.others.clone(),
             is_approval: pressed.is_approval,
+            is_always: pressed.is_always,
         })
     }
 

@@ -1,4 +1,4 @@
-//! Drafts a playbook from an incident and a script.
+//! Drafts a playbook from an incident, with a script or with the commands that ended it.
 
 use crate::cli::args::Globals;
 use crate::cli::out::{Out, Style};
@@ -21,6 +21,8 @@ pub(super) struct Draft {
     pub(super) script_path: PathBuf,
     script: String,
     is_copy: bool,
+    /// Whether the script only quotes commands.
+    is_draft: bool,
     conditions: Vec<String>,
     is_from_audit_log: bool,
 }
@@ -29,22 +31,18 @@ pub(super) struct Draft {
 pub(super) async fn draft(
     name: &str,
     id: &IncidentId,
-    file: &Path,
+    file: Option<&Path>,
     dir: &Path,
     globals: &Globals,
 ) -> Result<Draft, CliError> {
-    let script = read_script(file).and_then(|bytes| scripts::decode(&bytes));
-    let script = script.map_err(|why| {
-        CliError::failure(
-            format!("cannot use the script {}: {why}", file.display()),
-            why.fix(),
-        )
-    })?;
+    let given = file.map(read).transpose()?;
     let view: IncidentView = Client::new(globals)?
         .get(&format!("/v1/incidents/{id}"))
         .await?;
+    let script = given.map_or_else(|| from_commands(&view), Ok)?;
+
     let incident = without_standing_warnings(&view.incident);
-    let in_place = path_within(file, dir);
+    let in_place = file.and_then(|file| path_within(file, dir));
     let script_path = in_place.clone().unwrap_or_else(|| name_of_copy(name, file));
     let runbook = Runbook {
         name,
@@ -67,9 +65,45 @@ pub(super) async fn draft(
         script_path: dir.join(script_path),
         script,
         is_copy: in_place.is_none(),
+        is_draft: file.is_none(),
         conditions,
         is_from_audit_log: view.recorded.is_some(),
     })
+}
+
+fn read(file: &Path) -> Result<String, CliError> {
+    let script = read_script(file).and_then(|bytes| scripts::decode(&bytes));
+    script.map_err(|why| {
+        let what = format!("cannot use the script {}: {why}", file.display());
+        CliError::failure(what, why.fix())
+    })
+}
+
+/// Returns a script that runs nothing, and has the `sudo` commands of an outage as comments.
+fn from_commands(view: &IncidentView) -> Result<String, CliError> {
+    let id = &view.incident.id;
+    let commands = view.resolution.as_ref().map(|end| &end.commands);
+    let commands = commands.filter(|all| !all.is_empty()).ok_or_else(|| {
+        let what = format!("cannot draft a script: Hale has recorded no sudo command for {id}");
+        CliError::failure(
+            what,
+            "wait until the outage has ended, or give --script FILE",
+        )
+    })?;
+
+    let mut script = format!(
+        "#!/bin/sh\n\
+         # These commands were run during {id}. sudo does not log quotes,\n\
+         # redirections or input. Uncomment and correct those that fix the fault.\n\
+         set -eu\n\n"
+    );
+    for command in commands {
+        // A line break would end the comment.
+        let line = format!("{}  # {}, {}", command.text, command.by, command.at);
+        script += &format!("# {}\n", line.replace(char::is_control, " "));
+    }
+    Ok(script
+        + "\necho 'this script is an unedited draft' >&2  # Delete this line and the next.\nexit 1\n")
 }
 
 /// Returns the path by which a playbook in `dir` can run the file where it is.
@@ -84,9 +118,11 @@ fn path_within(file: &Path, dir: &Path) -> Option<String> {
     Some(format!("{prefix}{path}")).filter(|path| scripts::check_path(path).is_ok())
 }
 
-fn name_of_copy(playbook: &str, file: &Path) -> String {
+fn name_of_copy(playbook: &str, file: Option<&Path>) -> String {
     let is_usable = |e: &&str| scripts::check_path(e).is_ok() && !["", "yaml", "yml"].contains(e);
-    let extension = file.extension().and_then(|e| e.to_str()).filter(is_usable);
+    let extension = file
+        .and_then(|file| file.extension()?.to_str())
+        .filter(is_usable);
     format!("{playbook}.{}", extension.unwrap_or("sh"))
 }
 
@@ -98,7 +134,11 @@ impl Draft {
 
     /// Prints when the playbook applies, and what its author should check.
     pub(super) fn print(&self, out: &Out) -> Result<(), CliError> {
-        let note = if self.is_copy { " (a copy)" } else { "" };
+        let note = match (self.is_draft, self.is_copy) {
+            (true, _) => " (a draft, which runs nothing until you edit it)",
+            (false, true) => " (a copy)",
+            (false, false) => "",
+        };
         out.fact(
             "runs",
             &out.paint(
