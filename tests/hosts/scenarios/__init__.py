@@ -1,6 +1,6 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
-from . import announced, quiet
+from . import announced, companions, quiet, second_time
 from .administration import administration
 from .clients import (
     all_requests_fail_but_not_the_check,
@@ -56,7 +56,9 @@ ALL = [
     second_cause_with_the_same_symptom,
     bad_release_during_database_maintenance,
     host_never_returns,
+    *companions.ALL,
     own_script,
+    *second_time.ALL,
     all_requests_fail_but_not_the_check,
     every_order_fails,
     slow_database,

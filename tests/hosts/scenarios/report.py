@@ -65,7 +65,7 @@ def reported_day(lab):
         broken_at = lab.step("the database crashes, and Hale only observes")
         lab.db.run("pkill -KILL postgres")
         page = lab.expect_page(broken_at, "postgresql")
-        lab.expect(("a person fixed" in str(page.body)) == has_precedent, "wrong precedent")
+        lab.expect(("the same outage on" in str(page.body)) == has_precedent, "wrong precedent")
         time.sleep(20)
         lab.db.run("systemctl start postgresql@15-main")
         recover()
