@@ -53,6 +53,7 @@ def every_page_opens(s):
         "incidents": "/ui/incidents",
         "incident": f"/ui/incidents/{s.world.incident_of('shop')}",
         "approvals": "/ui/approvals",
+        "autonomy": "/ui/autonomy",
         "hosts": "/ui/hosts",
         "map": "/ui/map",
         "host": "/ui/hosts/web-2",

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import access
+import autonomy
 import backtest
 import changes
 import fleet
@@ -68,6 +69,7 @@ OUTAGE_TESTS = [
 SUITES = {
     "console": (World, TESTS),
     "outage": (outage.Outage, OUTAGE_TESTS),
+    "autonomy": (autonomy.Doubtful, [autonomy.an_approval_for_good_is_listed_and_can_be_revoked]),
     "backtest": (backtest.Recording, backtest.TESTS),
     "fleet": (fleet.Fleet, [fleet.an_outage_of_half_the_fleet_is_one_card]),
 }

@@ -77,6 +77,9 @@ class Handler(BaseHTTPRequestHandler):
 class World:
     """web-1 serves the console, web-2 runs the shop, and db-1 follows a log and leads Raft."""
 
+    # The mode of web-2, and further sections of its configuration.
+    shop_mode, shop_sections = "ask", ""
+
     def __init__(self, binary, directory):
         directory.mkdir()
         self.directory = directory
@@ -95,12 +98,17 @@ class World:
 health_url = "http://127.0.0.1:{PORT}/health"
 restart_command = ["{script}"]
 config_paths = ["{self.config}", "{binary_file}"]
-"""
+{self.shop_sections}"""
         billing = f'[services.billing]\nlog_path = "{self.log}"\n'
         self.nodes = [
             Node(self.hale, name, number, f'[decision]\nmode = "{mode}"\n{COMMON}{own}', "500ms")
             for number, (name, mode, own) in enumerate(
-                [("web-1", "observe", ""), ("web-2", "ask", shop), ("db-1", "ask", billing)], 1
+                [
+                    ("web-1", "observe", ""),
+                    ("web-2", self.shop_mode, shop),
+                    ("db-1", "ask", billing),
+                ],
+                1,
             )
         ]
         self.console, self.shop, self.db = self.nodes
