@@ -337,7 +337,11 @@ fn describe(action: &Value) -> String {
                 .as_array()
                 .map_or(std::slice::from_ref(&action["names"]), Vec::as_slice);
             let names = Vec::from_iter(names.iter().map(text));
-            vec![text(&action["operation"]), names.join(", then ")]
+            match action["operation"].as_str() {
+                // Each item begins with its own operation.
+                Some("as_listed") => vec![names.join(", then ")],
+                _ => vec![text(&action["operation"]), names.join(", then ")],
+            }
         }
         "script" => {
             let line = env.chain(option("script", "script"));

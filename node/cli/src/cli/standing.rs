@@ -66,7 +66,7 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
         return out.line("No standing approvals. Give one with `hale approve ID --always`.");
     }
 
-    let mut table = Table::new(["APPROVAL", "STATE", "SERVICE", "REMEDY", ">USES"]);
+    let mut table = Table::new(["APPROVAL", "STATE", "SERVICE", "REMEDY", "BY", ">USES"]);
     for one in &all {
         let style = match one.state {
             StandingState::Active => Style::Good,
@@ -78,17 +78,15 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
             (one.state.as_str().to_owned(), style),
             plain(&one.service),
             plain(one.remedy()),
+            plain(one.by()),
             plain(one.uses),
         ]);
 
-        let mut details = vec![format!(
-            "by {}, {}, for {}",
-            one.by(),
-            utc(one.at),
-            one.reach()
-        )];
+        // Without `--verbose` the line is cut, so it begins with the latest news.
+        let mut details = Vec::from_iter(one.end.iter().map(|why| format!("ended: {why}")));
         details.extend(one.last_result().map(|run| format!("last run: {run}")));
-        details.extend(one.end.iter().map(|why| format!("ended: {why}")));
+        details.push(format!("for {}", one.reach()));
+        details.push(format!("given {}", utc(one.at)));
         table.detail(&details.join("; "));
     }
     table.print(out)

@@ -14,6 +14,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         }
         @for request in forms::page_of(&v.params, &v.approvals) { (approval::card(v, request, true)) }
         (forms::pager("/ui/approvals", &v.params, v.approvals.len()))
+        p { a href="/ui/autonomy" { "Standing approvals" } }
         @if v.may("entries") {
             p #history { a href="/ui/audit?kind=approval" { "Earlier requests and responses" } }
         }

@@ -304,7 +304,13 @@ fn month(v: &Visit, stats: Option<&State<Stats>>) -> Markup {
     view::or_problem(&last.result, |stats| match stats.total.incidents {
         0 => view::empty("The audit log has no incident from the last 30 days."),
         _ => {
-            html! { (figures(&stats.total)) p.muted { "From the audit log, " (relative(last.at, v.now)) "." } }
+            html! {
+                (figures(&stats.total))
+                p.muted {
+                    "From the audit log, " (relative(last.at, v.now)) ". "
+                    a href="/ui/autonomy" { "See what still wakes people" } "."
+                }
+            }
         }
     })
 }

@@ -157,7 +157,7 @@ fn form(v: &Visit, requests: &[ApprovalView], path: &str, (field, plans): (&str,
             // Enter in the comment activates the first button, and must not approve.
             button hidden disabled {}
             label.wide { "Comment for the audit log" input name="comment" maxlength="500"; }
-            div.actions {
+            div.actions.wrap {
                 @if !has_approved && !is_frozen { button.primary #{ "approve-" (id) } name="answer" value="approve" { "Approve" @if requests.len() > 1 { " all " (requests.len()) } } }
                 button name="answer" value="deny" { "Deny" }
                 @if !has_approved && !is_frozen && requests.iter().all(|r| r.review.may_stand()) {

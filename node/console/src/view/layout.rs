@@ -10,12 +10,11 @@ use hale_api::Problem;
 use maud::{DOCTYPE, Markup, html};
 
 /// The path and label of each entry of the menu.
-const MENU: [(&str, &str); 12] = [
+const MENU: [(&str, &str); 11] = [
     ("/ui/", "Overview"),
     ("/ui/services", "Services"),
     ("/ui/incidents", "Incidents"),
     ("/ui/approvals", "Approvals"),
-    ("/ui/autonomy", "Autonomy"),
     ("/ui/changes", "Changes"),
     ("/ui/risks", "Risks"),
     ("/ui/map", "Map"),
