@@ -157,8 +157,11 @@ impl<'a, O: Observer> Chooser<'a, O> {
                 learned = Some((choice, Some(at)));
                 continue;
             }
+
+            // A choice that waits for its probes may still run unattended.
+            let may_run_alone = is_unattended || choice.probes.is_top_candidate_pending;
             return Ok(learned
-                .filter(|_| !is_unattended)
+                .filter(|_| !may_run_alone)
                 .unwrap_or((choice, Some(at))));
         }
         if let Some(learned) = learned {

@@ -9,7 +9,7 @@ use hale_model::cause::Kind;
 use hale_model::change::{Change, State};
 use hale_model::diagnosis::{Diagnosis, Verdict};
 use hale_model::history::Harm;
-use hale_model::learned::{Action, EarlierFix, Evidence, LearnedFix, Resolution};
+use hale_model::learned::{Action, EarlierFix, Evidence, LearnedFix, Resolution, Verb};
 use hale_model::ledger::Command;
 use hale_model::notify::{Notice, NoticeKind};
 use hale_model::sync::lock;
@@ -183,16 +183,22 @@ impl Context {
         stages: &Stages,
     ) -> Option<()> {
         let acted_at = resolution.acts.first().map_or(resolution.at, |act| act.at);
+        let (service, actions) = (incident.service.clone()?, resolution.actions());
+
+        // If the person has only repeated Hale's restart at a better time, that restart was not useless.
+        let is_own_restart = |one: &Action| one.target == service && one.verb != Verb::Reload;
+        let has_tried = self.deps.history.has_acted_for(&incident.id)
+            && (actions.is_empty() || !actions.iter().all(is_own_restart));
         let fix = Box::new(LearnedFix {
-            service: incident.service.clone()?,
+            service,
             evidence: stages.before(acted_at),
             fix: EarlierFix {
                 incident: incident.id.clone(),
                 host: self.deps.host.clone(),
                 at: resolution.at,
                 account: resolution.account(),
-                actions: resolution.actions(),
-                has_tried: self.deps.history.has_acted_for(&incident.id),
+                actions,
+                has_tried,
             },
         });
         let rules = self.read_stale(hale_consensus::Ledger::rules);

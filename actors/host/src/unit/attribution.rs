@@ -81,8 +81,26 @@ fn quote(entry: &Entry, excluded_units: &[&str]) -> Option<SudoCommand> {
     Some(SudoCommand {
         at: entry.time()?,
         by: line(user),
-        text: line(command),
+        text: line(&without_credentials(command)),
     })
+}
+
+/// Prepares a command for redaction, whose rules find only secrets that an option or a key names.
+fn without_credentials(command: &str) -> String {
+    // sudo logs white space in octal, which would join the words around it.
+    let spaces = ["#011", "#012", "#015", "#040"];
+    let command = (spaces.iter()).fold(command.to_owned(), |text, code| text.replace(code, " "));
+
+    // In `mysqladmin password NEW` or `echo USER:NEW | chpasswd`, any argument may be the secret.
+    let is_about_credentials = |word: &str| {
+        let word = word.to_ascii_lowercase();
+        !word.starts_with('-') && !word.contains('=') && (word.contains("passw") || word == "auth")
+    };
+    let words = Vec::from_iter(command.split_whitespace());
+    match words.iter().copied().any(is_about_credentials) {
+        true => format!("{} {}", words[0], redact::MASK),
+        false => command,
+    }
 }
 
 /// Returns whether the fields that journald sets confirm an entry, whose tag anyone can choose.
@@ -161,6 +179,21 @@ mod tests {
             assert_eq!(quoted.is_some(), expected, "{line}");
             assert!(quoted.is_none_or(|c| !c.text.contains("hunter2") && !c.text.contains('\n')));
         }
+    }
+
+    #[test]
+    fn a_secret_that_no_option_names_is_masked_too() {
+        let shown = |command| redact::text(&without_credentials(command)).to_string();
+        for command in [
+            "/usr/sbin/rabbitmqctl change_password app hunter2",
+            "/usr/bin/redis-cli AUTH hunter2",
+            "/usr/bin/htpasswd -b /etc/users ana hunter2",
+            "/bin/sh -c 'echo app:hunter2 | chpasswd'",
+            "/bin/sh -c 'cd /srv#012mysql -phunter2'",
+        ] {
+            assert!(!shown(command).contains("hunter2"), "{command}");
+        }
+        assert_eq!(shown("/bin/rm /run/shop.lock"), "/bin/rm /run/shop.lock");
     }
 
     #[test]

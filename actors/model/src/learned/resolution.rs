@@ -98,7 +98,9 @@ impl Resolution {
         if !self.acts.is_empty() {
             steps.push(Vec::from_iter(self.acts.iter().map(Act::clause)).join(", then "));
         } else if let Some(SudoCommand { at, by, text }) = self.last_command() {
-            steps.push(format!("the last command, `{text}` (sudo, {by})"));
+            // This goes into messages and to every host, and no mask finds every secret in arguments.
+            let program = text.split_whitespace().next().unwrap_or_default();
+            steps.push(format!("the last command, `{program}` (sudo, {by})"));
             last_at = Some(*at);
         }
 
@@ -144,6 +146,18 @@ mod tests {
         };
         resolution.set_acts(acts.iter().map(act).collect());
         resolution
+    }
+
+    #[test]
+    fn the_account_names_a_command_without_its_arguments() {
+        let mut resolution = after(&[]);
+        resolution.commands.push(SudoCommand {
+            at: Timestamp::from_secs(597),
+            by: "ana".into(),
+            text: "/usr/bin/shopctl unlock hunter2".into(),
+        });
+        let expected = "ended 3 s after the last command, `/usr/bin/shopctl` (sudo, ana)";
+        assert_eq!(resolution.account(), expected);
     }
 
     #[test]

@@ -50,13 +50,13 @@ impl Ledger {
         let environment = self.node_of(host).and_then(|node| self.environment(node));
         standing.state == StandingState::Active
             && environment == Some(standing.environment.as_str())
-            && self.could_approve(standing, host)
+            && self.could_approve(standing, host, standing.is_host_wide)
     }
 
     /// Returns whether the approvers, with their scopes, could have approved the run on a host.
-    fn could_approve(&self, standing: &Standing, host: &HostName) -> bool {
+    fn could_approve(&self, standing: &Standing, host: &HostName, is_host_wide: bool) -> bool {
         let service = Some(&standing.service);
-        let rule = self.approval_rule(host, service, standing.is_host_wide);
+        let rule = self.approval_rule(host, service, is_host_wide);
         let counts = |one: &&Approver| {
             self.covers(&one.scope, Some(host), service) && !(one.is_local && rule.is_some())
         };
@@ -163,7 +163,7 @@ impl Ledger {
                 // A vote is withdrawn when its voter's rights change.
                 let has_voted = |one: &Approver| self.votes(id).iter().any(|v| v.name == one.name);
                 standing.approvers.retain(has_voted);
-                if self.could_approve(&standing, &standing.host) {
+                if self.could_approve(&standing, &standing.host, standing.is_host_wide) {
                     return self.put_standing(standing);
                 }
                 "not every approver said always"
@@ -190,8 +190,11 @@ impl Ledger {
         let Ok(id) = ApprovalId::deserialize(&plan["standing_approval"]) else {
             return Ok(None);
         };
+        // A run that reaches beyond its service on this host may need more approvers than the first did.
+        let is_host_wide = request.scope.service().is_none();
         let allows = |(standing, host): (&Standing, &HostName)| {
             self.is_standing_on(standing, host)
+                && self.could_approve(standing, host, is_host_wide)
                 && standing.playbook == request.playbook
                 && Some(&standing.service) == request.service.as_ref()
                 && Digest::deserialize(&plan["playbook_digest"]).ok() == Some(standing.digest)
@@ -298,13 +301,20 @@ impl Ledger {
         let Some(host) = self.host_of(node).cloned() else {
             return;
         };
-        let has_run_there = |one: &Standing| {
-            (&one.playbook, Some(&one.service)) == (playbook, service)
-                && one.runs.iter().any(|run| run.host == host)
-        };
+        let is_same = |one: &Standing| (&one.playbook, Some(&one.service)) == (playbook, service);
+        let has_run_there =
+            |one: &Standing| is_same(one) && one.runs.iter().any(|run| run.host == host);
         match sighting {
             Sighting::Relapsed => {
-                self.end_standing(&format!("the fault returned on {host}"), has_run_there);
+                // Only the latest runs are kept, so a full list may have lost the one on this host.
+                let may_have_run = |one: &&Standing| {
+                    let is_full = one.runs.len() >= limits::MAX_STANDING_RUNS;
+                    has_run_there(one) || is_same(one) && is_full && self.is_standing_on(one, &host)
+                };
+                let used = Vec::from_iter(self.standing_approvals().filter(may_have_run).cloned());
+                self.end_standing(&format!("the fault returned on {host}"), |one| {
+                    used.iter().any(|other| one.is_like(other))
+                });
             }
             Sighting::Resolved => {
                 let found = self.standing_approvals().filter(|one| has_run_there(one));

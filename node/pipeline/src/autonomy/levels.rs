@@ -419,6 +419,17 @@ impl Levels<'_> {
         autonomy::level(&from_ask, Origin::Own, self.history(playbook, service))
     }
 
+    /// Returns whether `auto_revert = false` holds back a repair that would otherwise run unattended.
+    pub(super) fn is_repair_forbidden(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> bool {
+        self.is_extended(playbook)
+            && self.is_change(playbook)
+            && self.auto_revert(service) == Some(AutoRevert::Never)
+    }
+
     /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
     /// service. Returns the level, its source, and that source in plain words.
     fn within_safe_mode(

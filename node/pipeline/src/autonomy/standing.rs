@@ -39,6 +39,7 @@ impl Levels<'_> {
                 .iter()
                 .any(|held| held == name)
             || self.may_undo_hardening(playbook, service)
+            || self.is_repair_forbidden(playbook, service)
     }
 
     fn active(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Vec<Standing> {
@@ -54,9 +55,11 @@ impl Levels<'_> {
 
     /// Returns whether its remedy has ended an outage on this host so recently that another is a relapse.
     fn has_just_worked(&self, standing: &Standing) -> bool {
-        standing
-            .runs
-            .iter()
+        // The run may have cited another approval of the same remedy.
+        let alike = self.ledger.standing_approvals();
+        alike
+            .filter(|one| one.is_like(standing))
+            .flat_map(|one| &one.runs)
             .any(|StandingRun { host, at, outcome }| {
                 Some(host) == self.config.node.host.as_ref()
                     && *outcome == OutcomeStatus::Success

@@ -172,6 +172,49 @@ fn a_failure_a_relapse_an_edit_or_a_revocation_ends_it() {
 }
 
 #[test]
+fn a_relapse_also_ends_the_other_approvals_of_the_remedy() {
+    let mut ledger = active();
+    let mut unused = ledger.standing_approval(&approval_id(1)).unwrap().clone();
+    (unused.id, unused.runs) = (approval_id(2), vec![]);
+    ledger.put_standing(unused);
+
+    let seen = Command::Seen {
+        node: key(0).node_id(),
+        playbook: name(),
+        service: Some(shop()),
+        what: Sighting::Relapsed,
+    };
+    done(&mut ledger, 300, seen);
+    assert!(reach(&mut ledger).is_empty());
+}
+
+#[test]
+fn a_run_on_the_whole_host_needs_the_approvers_of_its_other_services() {
+    let mut ledger = active();
+    let policy = Policy {
+        name: "two".into(),
+        scope: serde_json::from_value(json!({"services": ["db"]})).unwrap(),
+        approvers: 2,
+        exclude_requester: false,
+    };
+    administer(&mut ledger, AccessChange::PolicySet { policy });
+    let services = Command::Services {
+        node: key(1).node_id(),
+        services: vec!["db".parse().unwrap(), shop()],
+    };
+    done(&mut ledger, 299, services);
+    let with_scope = |scope| Acquire {
+        scope,
+        ..request(1, 2)
+    };
+
+    let wide = with_scope(Scope::Host(host(1)));
+    refusal(&mut ledger, 300, Command::Acquire(wide));
+    let narrow = with_scope(Scope::Service(host(1), shop()));
+    granted(&mut ledger, 301, narrow);
+}
+
+#[test]
 fn a_viewer_cannot_revoke_it() {
     let mut ledger = active();
     let viewer = added(&mut ledger, "vic", Role::Viewer, json!({}));
