@@ -96,6 +96,13 @@ def collect(node: Node, requests: list[str], incident: str = "") -> set[str]:
 
 def collect_idle(node: Node, incident: str) -> set[str]:
     lines = collect(node, IDLE_REQUESTS, incident)
+
+    # The ledger keeps an ended alert for 7 days, so only a recent incident can name its alert.
+    rows = node.get("/v1/incidents?state=all")["incidents"]
+    for recent in [row["id"] for row in rows if "alert" in row][:1]:
+        explained = collect(node, [one for one in IDLE_REQUESTS if "why" in one], recent)
+        lines.update(line for line in explained if "$.incident.alert " in line)
+
     for path, token in [("/v1/playbooks/unknown", None), ("/v1/status", "wrong")]:
         status, body = node.request("GET", path, token=token)
         error = json.loads(body)
