@@ -150,6 +150,7 @@ mod tests {
     #[test]
     fn only_a_command_that_controls_the_service_names_its_requester() {
         for (text, unit, expected) in [
+            // A command may name the unit without its suffix or its instance.
             (
                 "/usr/bin/systemctl restart unbound",
                 "unbound.service",
@@ -157,6 +158,7 @@ mod tests {
             ),
             ("/etc/init.d/nginx force-reload", "nginx.service", true),
             ("/usr/bin/systemctl start pg", "pg@15-main.service", true),
+            // A command that changes nothing, or that names another unit, has requested nothing.
             (
                 "/usr/bin/systemctl status unbound",
                 "unbound.service",
