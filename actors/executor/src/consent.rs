@@ -135,6 +135,12 @@ pub fn of(terms: &Terms, container: Option<&Container>, is_store: bool) -> Conse
     }
 }
 
+/// Returns the setting or label that asks for an approval of each restart, as a clause.
+pub(crate) fn refusal(terms: &Terms, container: Option<&Container>) -> Option<String> {
+    let (value, source) = setting(terms, container)?;
+    (value == Restart::Ask).then_some(source)
+}
+
 /// Returns the setting that applies, with its source. Of the service's own two, `"ask"` wins.
 fn setting(terms: &Terms, container: Option<&Container>) -> Option<(Restart, String)> {
     let in_section = |value: Restart, section: String| {

@@ -19,7 +19,13 @@ pub(crate) fn offer(mut restart: Decision, unmatched: &Decision) -> Decision {
     // These gates warn the approver whatever the playbook is.
     let warnings = ["danger", "frozen"].map(|name| unmatched.gate(name));
     let warnings = warnings.into_iter().flatten().filter(|gate| !gate.passed);
-    restart.gates = warnings.cloned().collect();
+    let mut gates = Vec::from_iter(warnings.cloned());
+
+    // Without this gate, the request would accept a standing approval that can never apply.
+    let lasting = restart.beyond_standing();
+    let lasting = lasting.filter(|own| gates.iter().all(|gate| gate.name != own.name));
+    gates.extend(lasting.cloned());
+    restart.gates = gates;
     restart.object(Gate {
         name: LAST_RESORT_GATE.into(),
         passed: false,

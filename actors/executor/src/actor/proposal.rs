@@ -4,7 +4,7 @@ use super::rehearsal::Rehearsal;
 use super::shared::Shared;
 use crate::actions::Stop;
 use crate::actions::targets::{ANY_MATCH, NewMatches, Resolved, Rules, item_count, selects};
-use crate::consent::Restart;
+use crate::consent;
 use crate::facts::Cache;
 use crate::guards::is_start_hazard;
 use crate::journal::Asked;
@@ -213,14 +213,16 @@ async fn standing_terms(shared: &Shared, setup: &Setup, env: &Env) -> Option<Alw
         .flat_map(|step| step.effects(env));
     let interrupts = effects.any(|effect| matches!(effect, Effect::Restart(_) | Effect::Stop(_)));
     let obstacle = if !permit.may_stand {
-        Some("the mode, a rule or the playbook itself requires an approval of each run")
-    } else if interrupts && terms.own.or(terms.default) == Some(Restart::Ask) {
-        Some("the configuration has `restart = \"ask\"`")
+        Some("the mode, a rule or the playbook itself requires an approval of each run".into())
+    } else if interrupts {
+        let facts = crate::facts::about(env, &shared.tools.resources);
+        let container = Box::pin(facts.container()).await.ok().flatten();
+        consent::refusal(&terms, container)
     } else {
         None
     };
     Some(Always {
-        obstacle: obstacle.map(str::to_owned),
+        obstacle,
         actions: incident.actions_of(&plan.playbook).to_vec(),
         evidence: Evidence::of(incident),
     })
