@@ -3,6 +3,7 @@
 //! Any value may be a secret, whatever its key is called. A diff therefore shows only names, and
 //! values whose shape is known to be harmless. [`Mask`] removes the others from text that quotes them.
 
+mod code;
 mod context;
 mod line;
 mod parts;

@@ -102,7 +102,10 @@ pub(in crate::known_good) fn name<'a>(rows: &'a [Row<'_>], row: &'a Row<'_>) -> 
     let last_name = |row: &'a Row<'_>| {
         let before = row.masked.shown.split(MASK).next()?;
         let mut words = before.rsplit(|c: char| !c.is_alphanumeric() && !"_-./:".contains(c));
-        let word = words.find(|word| word.contains(char::is_alphabetic) && !word.contains('/'))?;
+
+        // In Python, `or` stands between a variable and its default.
+        let is_name = |word: &&str| word.contains(char::is_alphabetic) && !word.contains('/');
+        let word = words.find(|word| is_name(word) && *word != "or")?;
         Some(word.trim_end_matches(':'))
     };
     outwards.find_map(last_name).unwrap_or("a value")

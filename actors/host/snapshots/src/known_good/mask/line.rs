@@ -1,6 +1,6 @@
 //! Masks the lines of a file in any common syntax.
 
-use super::shapes;
+use super::{code, shapes};
 use hale_model::pattern::Pattern;
 use hale_model::redact::MASK;
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ static HERE_DOCUMENT: Pattern = Pattern::new(r#"<<[-~]?\s*["']?([a-z_]+)"#);
 #[derive(Debug, Default)]
 pub(crate) struct Line {
     pub(crate) shown: String,
-    /// The values that were masked. Comments are not among them.
+    /// The values that may be secrets, including those shown as code. Comments are not among them.
     pub(super) hidden: Vec<String>,
     /// Whether a name marks them as secrets.
     pub(super) is_sensitive: bool,
@@ -36,6 +36,8 @@ pub(crate) struct Line {
     open_quote: Option<char>,
     /// Whether its current values are the names of modules.
     lists_modules: bool,
+    /// Where in `shown` the last of the `hidden` values ends.
+    hidden_end: usize,
 }
 
 impl Line {
@@ -124,9 +126,9 @@ impl Context {
             self.closer = closer(text).or(line.open_quote.map(String::from));
             self.continuation = text.ends_with('\\').then_some(line.is_sensitive);
             self.is_below_secret = line.is_sensitive;
-            let is_folded = line.shown.ends_with(MASK)
-                && line.shown.contains([':', '='])
-                && depth == margin.len();
+            let ends_with_value = line.shown.ends_with(MASK) || line.hidden_end == line.shown.len();
+            let is_folded =
+                ends_with_value && line.shown.contains([':', '=']) && depth == margin.len();
             let hides = line.is_sensitive || is_folded || BLOCK_SCALAR.matches(text);
             self.indent = (hides && self.continuation.is_none()).then_some(depth);
             if !is_listed {
@@ -188,6 +190,8 @@ struct Parser<'a> {
     /// Whether a directive may start here.
     is_at_start: bool,
     is_in_secret: bool,
+    /// Whether the previous value was a reference to an environment variable.
+    follows_variable: bool,
 }
 
 fn statement(text: &str, is_at_start: bool, is_in_secret: bool, lists_modules: bool) -> Line {
@@ -200,6 +204,7 @@ fn statement(text: &str, is_at_start: bool, is_in_secret: bool, lists_modules: b
         name: "",
         is_at_start,
         is_in_secret,
+        follows_variable: false,
     };
     for _ in 0..MAX_TOKENS {
         let Some(first) = parser.rest.chars().next() else {
@@ -327,7 +332,14 @@ impl<'a> Parser<'a> {
         } else {
             let value = self.advance(value_length(self.rest).max(first.len_utf8()));
             self.line.open_quote = Some('"').filter(|quote| value.matches(*quote).count() % 2 == 1);
-            self.value(value);
+            let place = code::Place {
+                before: &self.line.shown,
+                after: self.rest,
+                follows_variable: self.follows_variable,
+                is_in_secret: self.is_in_secret,
+            };
+            let as_code = code::show(value, &place);
+            self.value_or(value, as_code.as_deref().unwrap_or(MASK));
         }
     }
 
@@ -336,9 +348,15 @@ impl<'a> Parser<'a> {
         self.is_in_secret |= shapes::is_sensitive(name);
         self.line.lists_modules = shapes::lists_modules(name);
         (self.name, self.is_at_start) = (name, false);
+        self.follows_variable = false;
     }
 
     fn value(&mut self, value: &str) {
+        self.value_or(value, MASK);
+    }
+
+    /// Shows a value if it is harmless, and otherwise its substitute.
+    fn value_or(&mut self, value: &str, substitute: &str) {
         let (name, hidden) = (std::mem::take(&mut self.name), &mut self.line.hidden);
         let is_alone = std::mem::take(&mut self.is_at_start) && shapes::is_number(value);
         let is_module = self.line.lists_modules && shapes::is_module(value);
@@ -350,12 +368,14 @@ impl<'a> Parser<'a> {
             }
             false => shapes::show(name, value, hidden),
         };
-        self.line.shown += shown.as_deref().unwrap_or(MASK);
+        self.line.shown += shown.as_deref().unwrap_or(substitute);
+        self.follows_variable = shapes::is_variable(value);
         // A header's name is a value itself, and so is a variable's, which a default may follow.
         if shown.is_none() || shapes::is_variable(value) {
             self.is_in_secret |= shapes::is_sensitive(value);
         }
         if shown.is_none() {
+            self.line.hidden_end = self.line.shown.len();
             hidden.push(value.to_owned());
             let parts = value.split([' ', '=', ':', ';', '@', '"', '\'']);
             hidden.extend(

@@ -37,6 +37,22 @@ fn no_syntax_reveals_a_secret() {
         "<a b=\"@@\">@@</a>",
         "<!--\n@@ a\n-->",
         "[secrets]\nhost = @@",
+        "const greeting = process.env.GREETING || \"@@\";",
+        "const host = '@@';",
+        "const password = process.env.PASSWORD ?? @@;",
+        "const greeting = @@",
+        "const client = connect('@@');",
+        "const client = new Client(@@, `@@`);",
+        "const client = require(@@);",
+        "const token = require('@@');",
+        "const token = @@();",
+        "let @@",
+        "greeting = @@(1)",
+        "greeting = os.getenv(\"GREETING\") or '@@'",
+        "greeting = a && @@ | @@",
+        "greeting = a ||\n  @@ a",
+        "const greeting = await\n  @@ a",
+        "[secrets]\nconst @@ = 1",
     ];
     for secret in [
         "swordfish",
@@ -75,6 +91,39 @@ fn directives_ports_hosts_and_paths_stay_readable() {
     ] {
         assert_eq!(shown(text), text);
     }
+}
+
+#[test]
+fn a_passphrase_keeps_its_symbols_and_conjunctions_hidden() {
+    assert_eq!(shown("password = a || b"), "password = *** *** ***");
+    assert_eq!(shown("greeting = this or that"), "greeting = *** *** ***");
+    assert_eq!(shown("greeting = \"&&\""), "greeting = \"***\"");
+
+    let mask = mask_of("PW=${BASE} || swordfish");
+    assert_eq!(mask.apply("sh: swordfish: not found"), "sh: ***: not found");
+}
+
+#[test]
+fn operators_declarations_and_calls_stay_readable() {
+    for text in [
+        "const port = process.env.PORT || 1881;",
+        "    uiPort: process.env.PORT || 1881,",
+        "export const workers = process.env.WORKERS ?? 4;",
+        "const express = require('express');",
+        "let server = new http.Server();",
+        "PORT = os.environ.get(\"PORT\") or 8080",
+        "timeout = 60 * 1000 + 500",
+    ] {
+        assert_eq!(shown(text), text);
+    }
+    assert_eq!(
+        shown("const apiKey = process.env.API_KEY || 'abc';"),
+        "const apiKey = process.env.API_KEY || '***';"
+    );
+    assert_eq!(
+        shown("const db = await connect('shop');"),
+        "const db = await connect(***);"
+    );
 }
 
 #[test]
