@@ -101,9 +101,10 @@ impl Watch {
             (true, true) => None,
             // The gap is that log, and no setting closes it.
             (_, false) if unread.is_some() => None,
+            // Hale finds the logs that a service writes, so this one most likely has none to name.
             (true, false) => Some((
                 "failures on other paths",
-                format!("add `access_log = \"FILE\"` in `[services.{name}]`"),
+                format!("run `hale watch NAME --service {name} --url URL` for each that matters"),
             )),
             (false, true) => Some((
                 "errors while it has few clients",
@@ -139,6 +140,18 @@ impl Watch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_service_without_an_access_log_is_advised_to_check_more_paths() {
+        let mut watch = Watch::default();
+        let settings = &mut watch.target.settings;
+        settings.insert("name".into(), "shop".into());
+        settings.insert("health_url".into(), "http://127.0.0.1:1/health".into());
+
+        let gaps = watch.coverage(&[], false).gaps.join("\n");
+        assert!(gaps.contains("--service shop --url URL"), "{gaps}");
+        assert!(!gaps.contains("access_log"), "{gaps}");
+    }
 
     #[test]
     fn a_log_is_seen_only_while_its_lines_yield_requests() {
