@@ -1,9 +1,10 @@
 //! The `[notify]` section of the configuration file.
 
 use crate::DigestTime;
-use crate::routes::Route;
+use crate::routes::{self, Route};
 use hale_model::ConfigDuration;
 use hale_model::access::Role;
+use hale_model::notify::Receiver;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -53,6 +54,27 @@ impl NotifyConfig {
     /// Returns how long a page waits for other hosts.
     pub(crate) fn page_group_wait(&self) -> Duration {
         self.group_wait.0.min(self.deadline.0 / 2)
+    }
+
+    /// Returns why no page of a host with these tags can reach anyone. This reads no secret.
+    pub fn paging_gap(&self, tags: &BTreeMap<String, String>) -> Option<&'static str> {
+        let mut names = Vec::from_iter(self.slack.keys().map(|name| format!("slack.{name}")));
+        names.extend(
+            self.pagerduty
+                .keys()
+                .map(|name| format!("pagerduty.{name}")),
+        );
+        names.extend(self.webhook.keys().map(|name| format!("webhook.{name}")));
+        if self.webhook_url.is_some() || self.webhook_url_env.is_some() {
+            names.push(Receiver::TEXT_WEBHOOK.to_owned());
+        }
+
+        let gets_pages = |name: &String| routes::admits_pages(&self.routes, name, tags);
+        match names.is_empty() {
+            true => Some("it has no notifier"),
+            false => (!names.iter().any(gets_pages))
+                .then_some("its routes keep its pages from every notifier"),
+        }
     }
 
     /// Returns the settings that are valid but probably wrong.

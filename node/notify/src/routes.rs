@@ -22,6 +22,8 @@ pub(crate) const OUTCOMES: [&str; 13] = [
     "update",
     "digest",
 ];
+/// The outcomes that no page has.
+const QUIET_OUTCOMES: [&str; 2] = ["success", "digest"];
 
 /// A `[[notify.routes]]` entry. Every condition must hold, and an empty one always does.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -54,6 +56,22 @@ impl Route {
             })
             && self.tags.iter().all(|(k, v)| notice.tags.get(k) == Some(v))
     }
+}
+
+/// Returns whether the routes let any page of a host with these tags reach a receiver.
+pub(crate) fn admits_pages(routes: &[Route], name: &str, tags: &BTreeMap<String, String>) -> bool {
+    let admits = |route: &Route| {
+        (route.urgency.is_empty() || route.urgency.contains(&Urgency::Page))
+            && route.tags.iter().all(|(k, v)| tags.get(k) == Some(v))
+            && (route.outcome.is_empty()
+                || route
+                    .outcome
+                    .iter()
+                    .any(|o| !QUIET_OUTCOMES.contains(&o.as_str())))
+    };
+    let names = |route: &&Route| route.to.iter().any(|to| to == name);
+    let mut own = routes.iter().filter(names).peekable();
+    own.peek().is_none() || own.any(admits)
 }
 
 /// Returns those of the receivers that get a notice.

@@ -50,7 +50,7 @@ fn a_usable_host_passes_every_check_and_nothing_is_created() {
     checks.dedup();
     assert_eq!(
         checks.join(" "),
-        "system config node privileges sources clock ports disk"
+        "system config notify node privileges sources clock ports disk"
     );
     assert_found(&report, "node", "ok", &["no node is running"]);
     assert!(!scratch.path("data").exists());
@@ -109,6 +109,33 @@ fn an_invalid_configuration_fails_and_the_other_checks_still_run() {
     assert_found(&ended.json(), "config", "failed", &["lisen"]);
     assert_found(&ended.json(), "ports", "skipped", &["configuration"]);
     assert_found(&ended.json(), "disk", "failed", &["Not a directory"]);
+}
+
+#[test]
+fn a_node_that_can_page_no_one_is_a_warning() {
+    let scratch = Scratch::new();
+    let warnings = |sections: &str| {
+        let report = doctor(&scratch, free_port(), sections, &["--json"]);
+        found(&report.succeeded().json(), "notify", "warning").join("\n")
+    };
+    assert!(warnings("").contains("can page no one, because it has no notifier"));
+
+    // The secrets are in the node's environment, and not in that of the command.
+    let notifier = "tags = { team = 'web' }\n[notify.webhook.ops]\n\
+                    url = { env = 'HALE_UNSET' }\nsecret = { env = 'HALE_UNSET' }\n";
+    assert_eq!(warnings(notifier), "");
+    for (condition, pages) in [
+        ("urgency = ['page']", true),
+        ("tags = { team = 'web' }", true),
+        ("urgency = ['notice']", false),
+        ("tags = { team = 'db' }", false),
+        ("outcome = ['digest']", false),
+    ] {
+        let said = warnings(&format!(
+            "{notifier}[[notify.routes]]\nto = ['webhook.ops']\n{condition}"
+        ));
+        assert_eq!(said.contains("its routes"), !pages, "{condition}: {said}");
+    }
 }
 
 #[test]

@@ -30,8 +30,8 @@ Examples:
   sudo hale doctor --json | jq '.findings[] | select(.fix)'
 
 Checks the system, the configuration, the node, privileges, sources, the clock, ports and the disk,
-and warns if Monit or autoheal restarts a service that Hale repairs. It changes nothing. Run it as
-the node's user. It always examines this host, so it ignores --addr.
+and warns if the node can page no one, or if Monit or autoheal restarts a service that Hale repairs.
+It changes nothing. Run it as the node's user. It always examines this host, so it ignores --addr.
 
 Exits with 1 if a check fails. Warnings do not change the exit code.")]
 pub(crate) struct DoctorArgs {
