@@ -9,11 +9,12 @@ from pathlib import Path
 from chart import test_chart
 from container import test_container
 from host import FailureError, World, create_bridge
-from packages import test_deb, test_rpm, test_upgrade
+from packages import test_deb, test_join, test_rpm, test_upgrade
 from reactions import test_reactions
 
 TESTS = {
     "deb": test_deb,
+    "join": test_join,
     "upgrade": test_upgrade,
     "rpm": test_rpm,
     "reactions": test_reactions,

@@ -1,6 +1,8 @@
 """The .deb and the .rpm, from installation to removal."""
 
-from host import Host, World, eventually, require
+import re
+
+from host import REPOSITORY, Host, World, eventually, require
 
 INSTALL_DEB = "apt-get install --yes -o Dpkg::Options::=--force-confold /case/hale_*.deb"
 # The hosts' libraries are not in the RPM database.
@@ -28,7 +30,7 @@ def test_deb(world: World) -> None:
     depends = first.sh("dpkg-query -W -f '${Depends}' hale")
     require("libc6 (>= 2." in depends and "ca-certificates" in depends, depends)
     check_sample_webhook(first)
-    first.sh("systemctl reload hale")
+    check_reload(first)
 
     # The node has run alone, so `hale init` finds its data.
     admin = first.json(f"hale init --admin ana --bind {first.address}:7118 --json")["admin"]
@@ -36,18 +38,52 @@ def test_deb(world: World) -> None:
     first.wait_until_ready()
     token = first.json(f"HALE_TOKEN={admin['token']} hale token create --json")["token"]
     second.write("/etc/hale/join.token", token)
-    second.sh(
-        f"sed -i -e '/^#! token_file = .*join.token/s/^#! //' "
-        f"-e 's/^#! seeds = .*/seeds = [\"{first.address}:7118\"]/' /etc/hale/hale.toml"
-    )
+    manual = (REPOSITORY / "docs/clusters.md").read_text()
+    path, block = re.findall(r"```toml\n# (\S+)\n(.*?)```", manual, re.DOTALL)[0]
+    second.write(path, block.replace("10.0.0.1", first.address))
     start(second)
     first.wait(f"HALE_TOKEN={admin['token']} hale members | grep {second.name}")
     require(token not in second.sh("ps -eww -o args"), "the token is in the process list")
 
     second.sh("apt-get remove --yes hale; [ -z $(pgrep -x hale) ]; [ -f /var/lib/hale/node.key ]")
+    second.sh(f"rm {path}")
     for host in (second, first):
         host.sh("apt-get purge --yes hale")
         require_nothing_left(host)
+
+
+def test_join(world: World) -> None:
+    """The printed commands form a cluster of units."""
+    first, second = Host(world), Host(world)
+    for host in (first, second):
+        host.sh(INSTALL_DEB)
+    created = first.sh(f"hale init --admin ana --bind {first.address}:7118")
+    admin = re.findall(r"token +(\S+)", created)[0]
+    first.sh(re.findall(r"Start the node: +(systemctl .*)", created)[0])
+    first.wait_until_ready()
+    add_host = re.findall(r"Add a host: +(.*)", created)[0].replace("=TOKEN", f"={admin}")
+    join = re.findall(r"hale join .*", first.sh(add_host))[0]
+
+    # A node that has run alone is told how to make way.
+    start(second)
+    refusal = " ".join(second.sh(f"if {join} 2>&1; then exit 1; fi").split())
+    second.sh(re.findall(r"`(systemctl stop [^`]*)`", refusal)[0])
+
+    require("Joined a cluster of 2 hosts" in second.sh(join), "the host has not joined")
+    require("already belongs" in second.sh(join), "the command cannot be repeated")
+    second.sh("systemctl is-enabled hale; systemctl is-active hale")
+    second.wait(f"hale members | grep {first.name}")
+    require("can page no one" in second.sh("hale doctor || true"), "no warning of notifiers")
+
+
+def check_reload(host: Host) -> None:
+    """A reload fails over a variable that only a restart gives the node."""
+    host.sh("systemctl reload hale")
+    host.sh("echo HALE_WEBHOOK_SECRET=made-up >> /etc/hale/hale.env")
+    section = '[notify.webhook.tickets]\nurl = "http://127.0.0.1:9/"\n'
+    host.write("/etc/hale/conf.d/new.toml", section + 'secret = { env = "HALE_WEBHOOK_SECRET" }\n')
+    host.sh("if systemctl reload hale; then exit 1; fi; systemctl is-active hale")
+    host.sh("systemctl restart hale; systemctl reload hale; rm /etc/hale/conf.d/new.toml")
 
 
 def check_sample_webhook(host: Host) -> None:

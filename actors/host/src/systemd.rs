@@ -22,6 +22,12 @@ pub fn is_booted() -> bool {
     Path::new("/run/systemd/system").exists()
 }
 
+/// Returns whether a package or an administrator has installed a unit. This starts no program.
+pub fn is_installed(unit: &str) -> bool {
+    let has_file = |root: &&str| Path::new(root).join("systemd/system").join(unit).is_file();
+    is_booted() && ["/etc", "/usr/lib", "/lib"].iter().any(has_file)
+}
+
 /// Returns the invocation ID of a running unit. This starts no program.
 pub fn invocation(unit: &str) -> Option<String> {
     let id = invocation_link(unit).read_link().ok()?;
@@ -236,6 +242,12 @@ impl Systemd {
     /// Applies an operation to a unit and waits for its job to finish.
     pub async fn apply(&self, operation: Operation, unit: &str) -> Result<(), Error> {
         self.systemctl(&[operation.verb(), "--", unit]).await?;
+        Ok(())
+    }
+
+    /// Enables a unit, starts it and waits for its job to finish.
+    pub async fn enable_now(&self, unit: &str) -> Result<(), Error> {
+        self.systemctl(&["enable", "--now", "--", unit]).await?;
         Ok(())
     }
 

@@ -24,6 +24,7 @@ mod freeze;
 mod import;
 mod incidents;
 mod init;
+mod join;
 mod join_token;
 mod leases;
 mod login;
@@ -36,6 +37,7 @@ mod metrics;
 mod note;
 mod notify;
 mod out;
+mod packaged;
 mod period;
 mod ping;
 mod plan;
@@ -45,6 +47,7 @@ mod publish;
 mod recover;
 mod restore;
 mod risks;
+mod running;
 mod saved_login;
 mod scope;
 mod services;
@@ -74,7 +77,12 @@ use std::process::ExitCode;
 /// Runs a client command and prints its error, if any.
 pub(crate) async fn run(command: ClientCommand, globals: &Globals) -> ExitCode {
     let out = Out::new(globals.json, globals.verbose);
-    match dispatch(command, globals, &out).await {
+    conclude(dispatch(command, globals, &out).await, &out)
+}
+
+/// Prints a command's error, if any, and returns its exit code.
+fn conclude(result: Exit, out: &Out) -> ExitCode {
+    match result {
         Ok(code) => code,
         Err(CliError::Closed) => ExitCode::SUCCESS,
         Err(error) => {
@@ -142,7 +150,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Backtest(args) => backtest::run(args, out).await,
         ClientCommand::Restore(args) => restore::run(args, globals, out),
         ClientCommand::Recover(args) => recover::run(args, globals, out),
-        ClientCommand::Config(command) => config::run(command, globals, out),
+        ClientCommand::Config(command) => config::run(command, globals, out).await,
         ClientCommand::Discover(_) => discover::run(out).await,
         ClientCommand::Import(args) => import::run(args, globals, out),
         ClientCommand::Doctor(args) => doctor::run(args, globals, out).await,

@@ -13,7 +13,7 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     #[error(
-        "failed to parse configuration file {path} (see `hale node --help` for an example and deploy/hale.toml for all fields)"
+        "failed to parse configuration file {path} (see `hale node --help` for an example and the manual's configuration.md for all fields)"
     )]
     Parse {
         path: PathBuf,

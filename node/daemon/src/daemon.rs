@@ -3,6 +3,7 @@
 
 mod check;
 mod discovery;
+mod enroll;
 mod existing;
 mod first_admin;
 mod memory;
@@ -15,6 +16,7 @@ mod standalone;
 
 pub use check::check;
 pub use discovery::{Discovery, VARIABLE as DISCOVER_VARIABLE};
+pub use enroll::enroll;
 pub use existing::existing_cluster;
 pub use permanent::permanent_failure_code;
 pub use setup::{ConfigSource, Overrides, advertised, machine_name};

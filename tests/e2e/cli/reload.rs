@@ -150,3 +150,39 @@ fn an_invalid_file_is_rejected_whole_and_restart_keys_are_named() {
     assert_eq!(checked.succeeded().json()["valid"], true);
     assert_eq!(reload(&node, &changed)["needs_restart"], json!([]));
 }
+
+#[test]
+fn the_command_fails_whenever_the_node_rejects_the_file() {
+    let scratch = Scratch::new();
+    let node = Node::new(&scratch, "[decision]\nmode = \"observe\"\n").start();
+    let (valid, pid) = (config(&node), node.pid().to_string());
+    let path = node.config_path().display().to_string();
+
+    // As under systemd after an edit of `hale.env`, only the command has the variable.
+    let run = |args: &[&str]| {
+        let mut command = hale_harness::hale_command(args);
+        command.env("HALE_NEW_URL", "http://127.0.0.1:9/");
+        hale_harness::run(&mut command, WAIT_TIMEOUT)
+    };
+    let added = "[notify]\nwebhook_url_env = \"HALE_NEW_URL\"";
+    fs::write(&path, format!("{valid}{added}")).unwrap();
+    run(&["config", "check", &path]).succeeded();
+    let rejected = run(&["config", "reload", "--pid", &pid]);
+    assert!(
+        rejected.code == Some(1) && rejected.stderr.contains("HALE_NEW_URL"),
+        "{rejected}"
+    );
+
+    let moved = format!("127.0.0.1:{}", free_port());
+    let changed = valid.replace("observe", "ask");
+    fs::write(&path, changed.replace(&node.addr().to_string(), &moved)).unwrap();
+    let reloaded = node.cli(&["config", "reload"]).succeeded();
+    assert!(reloaded.stderr.contains("node.listen"), "{reloaded}");
+    assert_eq!(node.get("/v1/status")["mode"], "ask");
+
+    let other = run(&["config", "reload", "--pid", &std::process::id().to_string()]);
+    assert!(
+        other.code == Some(1) && other.stderr.contains("not a node"),
+        "{other}"
+    );
+}

@@ -313,7 +313,8 @@ pub struct NewToken {
     pub token: String,
     /// The token's metadata.
     pub view: TokenView,
-    /// The command to run on the new host.
+    /// The command to run on the new host. It runs the node in the foreground; with `--systemd` added,
+    /// it starts the package's unit instead.
     pub join: String,
 }
 

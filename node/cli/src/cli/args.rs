@@ -111,7 +111,7 @@ pub(crate) enum Command {
     /// Create a cluster with this host as its first member
     #[command(after_help = "\
 Examples:
-  hale init --admin ana                           create a cluster, then start it with `hale node`
+  hale init --admin ana                           create a cluster, and print how to start it
   hale init --admin ana --bind 10.0.0.5:7118 --zone rack-1
   hale init --admin ana --config /etc/hale/hale.toml --json | jq -r .admin.token
 
@@ -119,6 +119,7 @@ Without --admin, root on any host of the cluster administers all of its hosts.
 
 Run this once, on one host. Other hosts use `hale join`. The data directory stores --bind,
 --advertise and --zone. Pass all other options again at each start; `hale init` prints the command.
+For root on a host with the package, --config defaults to /etc/hale/hale.toml.
 
 A standalone node keeps its data and becomes the first member at its next start.")]
     Init(InitArgs),
@@ -258,7 +259,7 @@ pub(crate) enum ClientCommand {
     Import(super::import::ImportArgs),
     /// Check this host for problems that would hinder a node
     Doctor(super::doctor::DoctorArgs),
-    /// Validate the configuration
+    /// Validate or reload the configuration
     #[command(subcommand)]
     Config(super::config::ConfigCommand),
     /// Print a shell completion script
@@ -278,9 +279,9 @@ Examples:
   hale node --config /etc/hale/hale.toml      add databases, logs, health checks and notifications
   hale node --interval 1s --listen 127.0.0.1:0
 
-SIGHUP reloads the configuration; `hale config check` validates it.
+`hale config reload` or SIGHUP reloads the configuration; `hale config check` validates it.
 
-The configuration is TOML. Every key has a default; deploy/hale.toml documents them all. Example:
+The configuration is TOML. Every key has a default, and configuration.md lists them all. Example:
   [node]
   environment = \"production\"
   tags = { role = \"primary\" }
@@ -366,7 +367,8 @@ fn user_name(text: &str) -> Result<String, String> {
 #[command(after_help = "\
 Examples:
   hale token create                                as an admin: prints the token
-  hale join 10.0.0.5:7118 --token TOKEN            on the new host
+  hale join 10.0.0.5:7118 --token TOKEN --systemd  on a new host with the package, as root
+  hale join 10.0.0.5:7118 --token TOKEN            without it: runs the node in the foreground
   hale join db-1:7118 db-2:7118 db-3:7118 --token-file /run/hale.token --config /etc/hale/hale.toml
 
 Any member can be a seed, and one reachable seed is enough. After joining, the token is no longer
@@ -389,6 +391,9 @@ pub(crate) struct JoinArgs {
     /// File that contains the join token
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
+    /// After joining, enable and start hale.service instead of running the node in the foreground
+    #[arg(long, conflicts_with_all = ["listen", "interval", "host", "mode"])]
+    pub(crate) systemd: bool,
     #[command(flatten)]
     pub(crate) node: NodeArgs,
 }

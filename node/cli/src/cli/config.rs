@@ -1,7 +1,8 @@
-//! `hale config check`: validates a configuration file without a running node.
+//! `hale config`: validates a configuration file without a running node, or reloads the node.
 
 use super::args::Globals;
 use super::out::{Out, Style};
+use super::running::{self, Running};
 use super::{CliError, Exit};
 use clap::{Args, Subcommand};
 use hale_config::{Config, PlaybooksConfig};
@@ -18,6 +19,23 @@ use std::sync::Arc;
 pub(crate) enum ConfigCommand {
     /// Validate a configuration file as a node would, without changing anything
     Check(CheckArgs),
+    /// Make this host's node read its configuration, and wait for the result
+    Reload(ReloadArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sudo hale config reload
+  sudo systemctl reload hale             runs this command, and logs its output in the journal
+
+The node keeps the environment that it started with, so a new variable needs a restart.
+
+Exits with 1 if the node rejects the configuration, and then the previous one stays in force.")]
+pub(crate) struct ReloadArgs {
+    /// Process ID of the node [default: that of the data directory]
+    #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(1..))]
+    pid: Option<i32>,
 }
 
 #[derive(Debug, Args)]
@@ -25,7 +43,6 @@ pub(crate) enum ConfigCommand {
 Examples:
   hale config check                      check /etc/hale/hale.toml
   hale config check new.toml             check a file before you install it
-  hale config check && systemctl reload hale
 
 Environment variables that the file names, such as `webhook_url_env`, must be set. A problem in a
 playbook file is a warning, because a node skips that file. So is a key of a service that nothing
@@ -47,7 +64,44 @@ pub(crate) struct CheckArgs {
 /// The file that the shipped systemd unit uses.
 pub(super) const DEFAULT_FILE: &str = "/etc/hale/hale.toml";
 
-pub(super) fn run(ConfigCommand::Check(args): ConfigCommand, globals: &Globals, out: &Out) -> Exit {
+pub(super) async fn run(command: ConfigCommand, globals: &Globals, out: &Out) -> Exit {
+    match command {
+        ConfigCommand::Check(args) => check_file(args, globals, out),
+        ConfigCommand::Reload(args) => Box::pin(reload(args, globals, out)).await,
+    }
+}
+
+async fn reload(args: ReloadArgs, globals: &Globals, out: &Out) -> Exit {
+    let data_dir = match args.pid {
+        Some(pid) => running::data_dir_of(pid).ok_or_else(|| {
+            let what = format!("cannot reload process {pid}: it is not a node of this user");
+            CliError::failure(what, "check --pid, and run this as the node's user")
+        })?,
+        None if globals.addr.is_some() => {
+            let what = "`hale config reload` works only on this host's node";
+            let next = "run it on that host, without --addr and HALE_ADDR";
+            return Err(CliError::usage(what, next));
+        }
+        None => globals.data_dir(),
+    };
+
+    let next = "correct the file and reload again; a new environment variable needs a restart";
+    let reloaded = Running::find(&data_dir).await?.reload().await;
+    let status = reloaded.map_err(|why| CliError::failure(why, next))?;
+
+    out.value(&status)?;
+    let file = status.file.as_deref().unwrap_or("the configuration");
+    out.done(Style::Good, "Reloaded", file)?;
+    if !status.needs_restart.is_empty() {
+        let keys = status.needs_restart.join(", ");
+        out.warn(&format!(
+            "these changes take effect only after a restart: {keys}"
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check_file(args: CheckArgs, globals: &Globals, out: &Out) -> Exit {
     let file = args.file.or(args.config);
     let file = file.unwrap_or_else(|| DEFAULT_FILE.into());
     let mut source = ConfigSource::new(Overrides {

@@ -49,7 +49,7 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
     let result: Result<ExitCode, Box<dyn Error>> = match command {
         Command::Node(args) => node(args, globals).await,
         Command::Init(args) => init(args, globals).await,
-        Command::Join(args) => join(args, globals).await,
+        Command::Join(args) => cli::join::run(args, globals).await,
         Command::Demo(args) => {
             let options = demo::DemoOptions {
                 json: globals.json,
@@ -101,7 +101,7 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
     result.unwrap_or_else(|e| cli::failed(&*e, globals))
 }
 
-fn overrides(args: NodeArgs, globals: &Globals) -> Overrides {
+pub(super) fn overrides(args: NodeArgs, globals: &Globals) -> Overrides {
     Overrides {
         config: args.config,
         data_dir: globals.data_dir.clone(),
@@ -125,7 +125,12 @@ async fn node(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Err
     Ok(daemon::permanent_failure_code(&error, file.as_deref()).map_or(failure, ExitCode::from))
 }
 
-async fn init(args: InitArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
+async fn init(mut args: InitArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
+    // The unit will start the node with the name and the data directory in its file.
+    args.node.config = args
+        .node
+        .config
+        .or_else(|| cli::packaged::config_file(globals));
     let options = args.node.for_each_start();
     let config = ConfigSource::new(overrides(args.node, globals)).load()?;
     if args.if_missing
@@ -141,16 +146,5 @@ async fn init(args: InitArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Err
         globals,
     ))
     .await?;
-    Ok(ExitCode::SUCCESS)
-}
-
-async fn join(args: JoinArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
-    let token = args.token.as_deref().map(str::parse).transpose()?;
-    let overrides = Overrides {
-        seeds: args.seeds,
-        token_file: args.token_file,
-        ..overrides(args.node, globals)
-    };
-    daemon::run(ConfigSource::new(overrides), token).await?;
     Ok(ExitCode::SUCCESS)
 }

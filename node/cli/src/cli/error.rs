@@ -1,5 +1,6 @@
 //! Errors of the client commands, with their exit codes and suggested next steps.
 
+use super::packaged;
 use std::error::Error;
 use std::fmt;
 use std::io;
@@ -129,10 +130,10 @@ impl CliError {
     /// Returns the suggested next step.
     pub(super) fn next(&self) -> String {
         match self {
-            Self::NoNode(_) => "start one with `hale node`, or select one with --data-dir, or with --addr and --token".into(),
+            Self::NoNode(dir) => packaged::next_without_node(dir),
             Self::Unreachable { source, .. } if source.to_string().contains("certificate") => "use a name that the node's certificate has, and pass its authority's certificate with --ca-file".into(),
             Self::Unreachable { proxy: Some(proxy), .. } => format!("the request went through the proxy {proxy}; check it, or add the node to NO_PROXY"),
-            Self::Unreachable { .. } => "start one with `hale node`, or select another with --addr".into(),
+            Self::Unreachable { .. } => format!("start one with `{}`, or select another with --addr", packaged::restart_command()),
             Self::BadResponse { .. } => "retry, or check the node with `hale status`".into(),
             Self::Api { error, .. } => error.next.clone(),
             Self::Usage { next, .. } | Self::Offline(Offline { next, .. }) => next.clone(),

@@ -2,12 +2,12 @@
 
 use super::args::Globals;
 use super::out::Out;
-use super::{CliError, Client, operator};
+use super::{CliError, Client, operator, packaged};
 use hale_api::identity::{AddUserRequest, LocalTokenRequest, NewUser, Policies};
 use hale_config::Config;
 use hale_model::access::{LocalTokenScope, Role, Selector};
 use hale_node::daemon::{self, InitResult, NodeError};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// An error of `hale init`.
 #[derive(Debug, thiserror::Error)]
@@ -117,12 +117,8 @@ fn print(created: &InitResult, options: &str, out: &Out) -> Result<(), CliError>
     if created.was_standalone {
         out.line("The standalone node keeps its data. Restart it to open the cluster port:")?;
     }
-    out.line(format!(
-        "Start the node:  hale node --data-dir {dir}{options}"
-    ))?;
-    if created.data_dir == Path::new("/var/lib/hale") {
-        out.line("  or as a unit:  systemctl enable hale && systemctl restart hale")?;
-    }
+    let start = packaged::start_command(&created.data_dir, options);
+    out.line(format!("Start the node:  {start}"))?;
     let variable = created.admin.as_ref().map_or("", |_| "HALE_TOKEN=TOKEN ");
     out.line(format!(
         "Add a host:      {variable}hale token create --data-dir {dir}\n"

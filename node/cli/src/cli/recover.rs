@@ -11,7 +11,7 @@ use hale_model::{HostName, Keypair, NodeId, Timestamp};
 use hale_storage::data_dir::DataDir;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
@@ -88,7 +88,7 @@ fn failed(error: RecoveryError) -> CliError {
             "stop the node first; a cluster that has a quorum needs no recovery (`hale voters`)"
         }
         RecoveryError::Store(_) => "use another survivor, or `hale restore` with a backup",
-        RecoveryError::Alone => "hale node",
+        RecoveryError::Alone => super::packaged::restart_command(),
         _ => "run `hale recover` on another node",
     };
     CliError::offline(error, next)
@@ -291,18 +291,17 @@ fn done_with(done: &Recovered, survey: &Survey, dir: &Path, out: &Out) -> Exit {
         format!("{host} ({})", node.short())
     });
     let lost: Vec<_> = lost.collect();
-    let dir: PathBuf = dir.to_owned();
     out.line(format!(
         "\nRecovered: this node is the only voter from {}
   committed  {} that had not been confirmed
   removed    {}
 
-Start the node:   hale node --data-dir {}
+Start the node:   {}
 Add other hosts:  hale token create, then hale join on each, with an empty data directory",
         done.at,
         many(done.told.unconfirmed, "log entry", "log entries"),
         lost.join(", "),
-        dir.display()
+        super::packaged::start_command(dir, "")
     ))?;
     Ok(ExitCode::SUCCESS)
 }

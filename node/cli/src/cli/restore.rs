@@ -116,20 +116,20 @@ fn this_host() -> Result<HostName, CliError> {
 
 fn done_with(done: &Recovered, dir: &Path, out: &Out) -> Exit {
     out.value(done)?;
-    let (summary, dir) = (&done.told, dir.display());
+    let summary = &done.told;
+    let start = super::packaged::start_command(dir, &format!(" --host {}", summary.host));
     out.line(format!(
         "\n{} cluster {} as node {} on host {}
   removed  {} of the previous cluster
   audit    the restore is recorded; `hale audit verify` shows it
 
-Start the node:   hale node --data-dir {dir} --host {}
+Start the node:   {start}
 Add other hosts:  hale token create, then hale join on each, with an empty data directory",
         out.paint(Style::Good, "Restored"),
         summary.cluster,
         summary.node.short(),
         summary.host,
         many(summary.lost.len() as u64, "node", "nodes"),
-        summary.host,
     ))?;
     Ok(ExitCode::SUCCESS)
 }

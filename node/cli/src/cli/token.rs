@@ -121,8 +121,14 @@ async fn create(args: CreateArgs, client: &Client, out: &Out) -> Exit {
     ))?;
     // Not wrapped, so that it can be copied.
     out.line(format!("  {}", out.paint(Style::Plain, &new.token)))?;
-    let once = "The token is shown only once. On the new host, run:";
+    let once = "The token is shown only once. On a new host with the package, run as root:";
     out.line(out.paint(Style::Dim, once))?;
+    let with_unit = format!("{} --systemd", new.join);
+    out.line(format!("  {}", out.paint(Style::Good, &with_unit)))?;
+    out.line(out.paint(
+        Style::Dim,
+        "Without systemd, run the node in the foreground:",
+    ))?;
     out.line(format!("  {}", out.paint(Style::Good, &new.join)))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -290,7 +290,7 @@ async fn bind_api(
 }
 
 /// Returns the cluster ID. A new node that has seeds first joins their cluster.
-async fn join_or_create(
+pub(super) async fn join_or_create(
     config: &Config,
     data: &DataDir,
     key: &Keypair,

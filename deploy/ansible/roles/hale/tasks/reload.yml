@@ -4,6 +4,8 @@
   ansible.builtin.systemd:
     name: hale.service
     state: reloaded
+  # The node may reject a file that a restart can apply, such as one that names a new variable.
+  failed_when: false
 
 - name: Wait for the reload
   ansible.builtin.script:

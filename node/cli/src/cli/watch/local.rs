@@ -1,35 +1,22 @@
-//! The configuration of this host's node, and its reload. Checks are commands, so they are added through
-//! files and a signal, and never through the API.
+//! The configuration of this host's node, to which `hale watch` adds its checks.
 
 use crate::cli::config::DEFAULT_FILE;
+use crate::cli::running::Running;
 use crate::cli::{CliError, Client, Globals};
-use hale_api::{ConfigStatus, Status};
 use hale_config::{Config, fragments};
 use hale_host::proc;
 use hale_model::{HostName, ServiceName};
 use hale_node::daemon::{ConfigSource, NodeError, Overrides};
-use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// This host's node, whether or not it runs.
 pub(super) struct LocalNode {
     pub(super) file: PathBuf,
     data_dir: PathBuf,
     running: Option<Running>,
-}
-
-struct Running {
-    client: Client,
-    host: HostName,
-    pid: Option<Pid>,
 }
 
 impl LocalNode {
@@ -42,19 +29,9 @@ impl LocalNode {
             ));
         }
 
-        // A saved login may lead to another host.
-        let data_dir = globals.data_dir();
-        let own = Globals {
-            data_dir: Some(data_dir.clone()),
-            ..Globals::default()
-        };
-
         // A node that is not running is no error: it reads the files when it starts.
-        let asked = async {
-            let client = Client::new(&own)?;
-            Ok((client.local_status().await?, client))
-        };
-        let (status, client): (Status, Client) = match asked.await {
+        let data_dir = globals.data_dir();
+        let running = match Running::find(&data_dir).await {
             Ok(found) => found,
             Err(CliError::NoNode(_) | CliError::Unreachable { .. }) => {
                 let file = file.unwrap_or_else(|| DEFAULT_FILE.into());
@@ -67,8 +44,7 @@ impl LocalNode {
             Err(error) => return Err(error),
         };
 
-        let pid = pid_in(&data_dir);
-        let Some(loaded) = status.config.file.map(PathBuf::from) else {
+        let Some(loaded) = running.status.config.file.as_ref() else {
             let next = "create one, which may be empty, and start the node with `--config FILE`";
             return Err(CliError::failure(
                 "the node runs without a configuration file",
@@ -77,7 +53,9 @@ impl LocalNode {
         };
 
         // A relative path is relative to the node's working directory.
-        let directory = pid.and_then(|pid| proc::of(pid.as_raw_nonzero().get()).cwd().ok());
+        let directory = running
+            .pid
+            .and_then(|pid| proc::of(pid.as_raw_nonzero().get()).cwd().ok());
         let loaded = directory.unwrap_or_default().join(loaded);
 
         // A check that is saved beside any other file would never be loaded.
@@ -92,11 +70,10 @@ impl LocalNode {
             return Err(CliError::usage(what, "omit --config and HALE_CONFIG"));
         }
 
-        let host = status.host;
         Ok(Self {
             file: loaded,
             data_dir,
-            running: Some(Running { client, host, pid }),
+            running: Some(running),
         })
     }
 
@@ -105,7 +82,7 @@ impl LocalNode {
     }
 
     pub(super) fn host(&self) -> Option<&HostName> {
-        Some(&self.running.as_ref()?.host)
+        Some(&self.running.as_ref()?.status.host)
     }
 
     pub(super) fn runs_as_root(&self) -> bool {
@@ -153,8 +130,8 @@ impl LocalNode {
         applied.or_else(|why| {
             // The node may have loaded it after all, or may still do so.
             write(before.as_deref())?;
-            if let Some(pid) = signalled.and_then(|own| own.pid) {
-                let _ = kill_process(pid, Signal::HUP);
+            if let Some(running) = signalled {
+                let _ = running.signal();
             }
             Err(CliError::failure(
                 format!("nothing was changed: {why}"),
@@ -191,50 +168,10 @@ impl LocalNode {
         fs::rename(unfinished, path)
     }
 
-    /// Makes a running node read its configuration, and waits for the result.
     async fn reload(&self) -> Result<(), String> {
-        let Some(Running { client, pid, .. }) = &self.running else {
-            return Ok(());
-        };
-        let read = async || -> Result<ConfigStatus, String> {
-            let status = client.local_status().await;
-            status
-                .map(|own| own.config)
-                .map_err(|error| error.to_string())
-        };
-
-        let pid =
-            pid.ok_or("cannot find the node's process; after an upgrade, restart the node first")?;
-        let before = read().await?;
-        kill_process(pid, Signal::HUP)
-            .map_err(|error| format!("cannot signal the node: {error}"))?;
-
-        // An error that an earlier reload has left says nothing until the time is up.
-        let deadline = Instant::now() + RELOAD_TIMEOUT;
-        loop {
-            let (now, is_late) = (read().await?, Instant::now() >= deadline);
-            match now.error {
-                _ if now.reloads > before.reloads => return Ok(()),
-                Some(error) if is_late || before.error.as_ref() != Some(&error) => {
-                    return Err(format!("the node rejects its configuration: {error}"));
-                }
-                None if is_late => {
-                    return Err("the node has not reloaded its configuration in 60 s".into());
-                }
-                _ => sleep(POLL_INTERVAL).await,
-            }
+        match &self.running {
+            Some(running) => running.reload().await.map(drop),
+            None => Ok(()),
         }
     }
-}
-
-/// Returns the process that holds a data directory. The recorded ID may be from another PID namespace.
-fn pid_in(data_dir: &Path) -> Option<Pid> {
-    let announced: serde_json::Value =
-        serde_json::from_slice(&fs::read(data_dir.join("api.json")).ok()?).ok()?;
-    let pid = i32::try_from(announced["pid"].as_i64()?).ok()?;
-    let own = proc::own().stat().ok()?;
-    let is_node = proc::of(pid)
-        .stat()
-        .is_ok_and(|found| found.name == own.name);
-    Pid::from_raw(pid).filter(|_| is_node)
 }

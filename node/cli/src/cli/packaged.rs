@@ -1,0 +1,63 @@
+//! The systemd unit of the packages. Where it is installed, a printed command must lead to that unit,
+//! because `hale node` would run a node in the terminal, without its configuration.
+
+use super::args::Globals;
+use super::config::DEFAULT_FILE;
+use hale_config::Config;
+use std::path::{Path, PathBuf};
+
+pub(super) const UNIT: &str = "hale.service";
+const DEFAULT_DATA_DIR: &str = "/var/lib/hale";
+
+pub(super) fn is_installed() -> bool {
+    hale_host::systemd::is_installed(UNIT)
+}
+
+/// Returns the data directory of the unit's node, if the unit is installed.
+pub(super) fn data_dir() -> Option<PathBuf> {
+    is_installed().then(|| {
+        let config = Config::read(Path::new(DEFAULT_FILE)).ok();
+        let configured = config.and_then(|config| config.node.data_dir);
+        configured.unwrap_or_else(|| DEFAULT_DATA_DIR.into())
+    })
+}
+
+/// Returns the unit's configuration file, if a command acts on the unit's node.
+pub(super) fn config_file(globals: &Globals) -> Option<PathBuf> {
+    let (own, file) = (data_dir()?, Path::new(DEFAULT_FILE));
+    let is_selected = globals.data_dir.as_ref().is_none_or(|dir| *dir == own);
+    let is_root = rustix::process::geteuid().is_root();
+    (is_selected && is_root && file.exists()).then(|| file.to_owned())
+}
+
+/// Returns how to start the node of a data directory. `options` are those that each start must repeat.
+pub(super) fn start_command(dir: &Path, options: &str) -> String {
+    if data_dir().is_none_or(|own| own != dir) {
+        return format!("hale node --data-dir {}{options}", dir.display());
+    }
+    let start = "systemctl enable hale && systemctl restart hale";
+    match options.replace(&format!(" --config {DEFAULT_FILE}"), "") {
+        rest if rest.is_empty() => start.to_owned(),
+        rest => format!(
+            "{start}\n  The unit takes no options, so first set this in {DEFAULT_FILE}:{rest}"
+        ),
+    }
+}
+
+/// Returns what to do about a data directory in which no node has run.
+pub(super) fn next_without_node(dir: &Path) -> String {
+    match data_dir() {
+        None => "start one with `hale node`, or select one with --data-dir, or with --addr and --token".into(),
+        Some(own) if own == dir => "start it with `systemctl enable --now hale`, or join a cluster with `hale join --systemd`".into(),
+        Some(own) if rustix::process::geteuid().is_root() => format!("select the node of {UNIT} with `--data-dir {}`", own.display()),
+        Some(_) => "run the command with sudo, or with --addr and a token in HALE_TOKEN".into(),
+    }
+}
+
+/// Returns the command that starts a stopped node of this host.
+pub(super) fn restart_command() -> &'static str {
+    match is_installed() {
+        true => "sudo systemctl start hale",
+        false => "hale node",
+    }
+}
