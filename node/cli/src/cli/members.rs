@@ -23,6 +23,7 @@ Columns:
   VOTER    the member's [cluster] voter setting, and whether it is ephemeral
 
 The member list is replicated through Raft. Without a leader, this node's local copy is shown.
+Root on any member sees all members, and a user sees those in their scope.
 
 Exits with 1 if a member is down or stopped, unless it is ephemeral.")]
 pub(crate) struct MembersArgs {

@@ -5,6 +5,7 @@ use super::error::CliError;
 use super::out::{Out, Style, Table, ago, many, plain};
 use super::{Client, Exit, ok_unless};
 use clap::Args;
+use hale_api::identity::Identity;
 use hale_api::{
     Handling, Incidents, PlannedRemedy, ServiceCoverage, ServiceGroup, ServiceInstance,
     ServiceList, ServiceVerdict,
@@ -25,7 +26,7 @@ Examples:
 The list shows what the sensors last saw. With a name, each host also examines that service, and
 --verbose adds your own playbooks and those for its product.
 
-Exits with 1 if a service is failing, or its host does not respond.")]
+Exits with 1 if a service in your scope is failing, or its host does not respond.")]
 pub(crate) struct ServicesArgs {
     /// Show this service in detail
     service: Option<ServiceName>,
@@ -62,7 +63,21 @@ pub(super) async fn run(args: ServicesArgs, client: &Client, out: &Out) -> Exit 
         out.hint("`hale services NAME` shows what Hale sees of a service, and what it would do")?;
         out.hint("`hale watch` gives a service a check")?;
     }
+    if args.host.is_none() {
+        print_scope(client, out).await?;
+    }
     Ok(exit)
+}
+
+/// Says if the token hides a part of the cluster, which the exit code then ignores too.
+async fn print_scope(client: &Client, out: &Out) -> Result<(), CliError> {
+    let Identity { scope, .. } = client.get("/v1/whoami").await?;
+    if scope.is_everything() {
+        return Ok(());
+    }
+    out.hint(&format!(
+        "Your token covers only {scope}; set HALE_TOKEN to another one for the whole cluster"
+    ))
 }
 
 fn style(verdict: ServiceVerdict) -> Style {

@@ -12,6 +12,7 @@ use hale_cluster::backup;
 use hale_cluster::remote::Request;
 use hale_consensus::Metrics;
 use hale_membership::{Member, State};
+use hale_model::access::{Caller, Method};
 use hale_model::{HostName, NodeId};
 use hale_pipeline::CALL_TIMEOUT;
 use hale_support::now;
@@ -36,7 +37,14 @@ pub(crate) fn standalone_error() -> Problem {
 #[async_trait]
 impl ClusterBackend for NodeBackend {
     async fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>> {
-        self.node.members(consistency).await
+        let mut members = self.node.members(consistency).await?;
+
+        // Whoever can read the local token can also read the members in the node's copy of the ledger.
+        let is_local = |caller: &Caller| caller.actor.method == Method::Local;
+        if !self.caller.as_ref().is_some_and(is_local) {
+            members.retain(|member| self.sees(&member.host, None));
+        }
+        Ok(members)
     }
 
     async fn remove_member(&self, member: MemberName, request: RemoveRequest) -> Reply<MemberView> {

@@ -1,6 +1,8 @@
 //! `hale init --admin`, and the warnings about local tokens that are not confined.
 
-use hale_harness::{Fleet, Member, Node, ProcessOutput, Scratch, Start, free_port, hale};
+use hale_harness::{
+    Fleet, Member, Node, ProcessOutput, Scratch, Start, WAIT_TIMEOUT, free_port, hale, wait_until,
+};
 use serde_json::{Value, json};
 
 const WARNING: &str = "not confined";
@@ -54,10 +56,7 @@ fn the_first_admin_administers_the_cluster_and_no_local_token_does() {
     }
     let mut grep = std::process::Command::new("grep");
     grep.args(["-rlF", &admin]).arg(fleet.scratch.dir());
-    assert_eq!(
-        hale_harness::run(&mut grep, hale_harness::WAIT_TIMEOUT).code,
-        Some(1)
-    );
+    assert_eq!(hale_harness::run(&mut grep, WAIT_TIMEOUT).code, Some(1));
 
     // The voter stops last, so that it keeps its seat.
     fleet.members.iter_mut().rev().for_each(Member::stop);
@@ -146,4 +145,46 @@ fn the_only_node_of_a_cluster_can_replace_a_lost_admin_token() {
     cli(node, "audit verify").succeeded();
     cli(node, "policy local-token own-host").succeeded();
     assert_eq!(cli(node, "user rotate ana").code, Some(4));
+}
+
+#[test]
+fn root_on_a_joined_host_sees_the_members_and_is_told_what_its_token_hides() {
+    let mut fleet = Fleet::new(None);
+    let first = &mut fleet.members[0];
+    let init = format!("init --admin ana --host host-1 --bind {} --json", first.udp);
+    let admin = token_of(cli(first, &init));
+    first.run();
+    let created = cli(first, &format!("token create --token {admin}")).succeeded();
+    let printed = created.stdout.lines().find(|l| l.ends_with(" --systemd"));
+    let words = Vec::from_iter(printed.unwrap().split_whitespace().map(str::to_owned));
+    let second = fleet.add(Start::Join(vec![words[2].clone()], Some(words[4].clone())));
+    fleet.members[second].sections += "[services.shop]\nhealth_url = 'http://127.0.0.1:9/'\n";
+    fleet.members[second].run();
+
+    let (first, joined) = (&fleet.members[0], &fleet.members[second]);
+    let hosts = |listed: ProcessOutput| {
+        let all = listed.json().as_array().unwrap().clone();
+        Vec::from_iter(all.iter().map(|member| member["host"].clone()))
+    };
+    assert_eq!(hosts(cli(joined, "members --json")), ["host-1", "host-2"]);
+    assert_eq!(cli(joined, "remove host-1 --yes").code, Some(4));
+    let add = format!("user add wes --role viewer --host host-2 --json --token {admin}");
+    let added = cli(first, &add).succeeded().json();
+    let scoped = format!(
+        "members --json --token {}",
+        added["token"].as_str().unwrap()
+    );
+    assert_eq!(hosts(cli(first, &scoped)), ["host-2"]);
+
+    // Once a dead host's services are in the ledger, they are listed for whoever may see them.
+    let services = format!("services --token {admin}");
+    wait_until("the service is registered", WAIT_TIMEOUT, || {
+        joined.freeze();
+        let listed = cli(first, &services);
+        joined.resume();
+        listed.code == Some(1) && listed.stdout.contains("its host does not respond")
+    });
+    let own = cli(first, "services").succeeded().stdout;
+    assert!(own.contains("covers only host host-1"), "{own}");
+    assert!(!cli(first, &services).stdout.contains("covers only"));
 }

@@ -109,8 +109,11 @@ pub(super) fn routes() -> Vec<Route> {
             .body(json::<ByRequest>())
             .json(notifications::end_silence),
         get("/v1/members", "members")
-            .about("Lists cluster members with their gossip state")
-            .needs(Role::Viewer, Reach::Cluster)
+            .about(
+                "Lists the members in the caller's scope with their gossip state; a local token \
+                 sees all",
+            )
+            .needs(Role::Viewer, Reach::Any)
             .query(READ)
             .json(h::members),
         post("/v1/members/{node}/remove", "remove_member")

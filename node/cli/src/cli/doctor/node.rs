@@ -24,7 +24,7 @@ pub(super) struct Node {
 pub(super) struct Api {
     pub(super) url: String,
     pub(super) status: Status,
-    /// `None` if the local token is confined, and so may not list them.
+    /// `None` if a node before 0.14.0 refuses to list them for a confined local token.
     pub(super) members: Option<Vec<MemberView>>,
 }
 
