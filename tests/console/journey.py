@@ -3,6 +3,7 @@
 import re
 
 import cluster
+import looks
 from checks import require, require_equal, wait_for
 from playwright.sync_api import expect
 from world import MARKUP
@@ -41,6 +42,7 @@ def a_notification_leads_through_the_login_to_the_alert(s):
     s.ana.sees("#summary", "needs approval to run service_restart")
     require_equal("address", s.ana.page.url, message["url"])
     s.ana.log_in("ana")
+    looks.require_answers_on_first_screen(s, path, incident)
     s.ana.open(f"/ui/alerts/alr_0000000000?incident={incident}")
     require_equal("fallback", s.ana.page.url, s.world.url(f"/ui/incidents/{incident}"))
 

@@ -2,12 +2,18 @@
 
 import os
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from checks import require, require_none
-from playwright.sync_api import expect
+from playwright.sync_api import Page, expect
+
+if TYPE_CHECKING:
+    from main import Scene
 
 AXE = Path(os.environ.get("AXE_SCRIPT", ""))
 DESKTOP, PHONE = {"width": 1280, "height": 800}, {"width": 390, "height": 844}
+# What a small phone leaves for the page between its browser's bars.
+FIRST_SCREEN = {"width": 375, "height": 630}
 VIEWS = [(DESKTOP, "light"), (PHONE, "dark")]
 OTHER_VIEWS = [(DESKTOP, "dark"), (PHONE, "light")]
 
@@ -15,6 +21,11 @@ FIND_VIOLATIONS = """async () => {
   const found = await axe.run({ resultTypes: ["violations"], preload: false });
   const serious = found.violations.filter((v) => ["serious", "critical"].includes(v.impact));
   return serious.map((v) => `${v.id}: ${v.nodes[0].html} ${v.nodes[0].failureSummary}`);
+}"""
+
+IS_ON_TOP = """(button) => {
+  const box = button.getBoundingClientRect();
+  return document.elementFromPoint(box.x + box.width / 2, box.bottom - 2) === button;
 }"""
 
 
@@ -44,6 +55,34 @@ def require_cause_in_view(page):
         page.set_viewport_size(size)
         expect(page.locator(".alert h2").first).to_be_in_viewport(ratio=1)
         expect(cause).to_be_in_viewport(ratio=1)
+
+
+def require_on_first_screen(page: Page, names: list[str], screenshot: Path | None) -> None:
+    """Requires that a phone shows these buttons without scrolling, and that nothing covers them."""
+    page.set_viewport_size(FIRST_SCREEN)
+    page.evaluate("window.scrollTo(0, 0)")
+    if screenshot:
+        page.screenshot(path=screenshot)
+    for name in names:
+        button = page.get_by_role("button", name=name, exact=True).first
+        expect(button).to_be_in_viewport(ratio=1)
+        require(button.evaluate(IS_ON_TOP), f"{name} is covered on {page.url}")
+    page.set_viewport_size(DESKTOP)
+
+
+def require_answers_on_first_screen(s: "Scene", alert_path: str, incident: str) -> None:
+    """Requires that each page with the shop's request lets a phone answer it without scrolling."""
+    for name, path, buttons in [
+        ("overview", "/ui/", ["Acknowledge"]),
+        ("alert", alert_path, ["Acknowledge", "Approve", "Deny"]),
+        ("incident", f"/ui/incidents/{incident}", ["Acknowledge", "Approve", "Deny"]),
+        ("approvals", "/ui/approvals", ["Approve", "Deny"]),
+    ]:
+        s.ana.open(path)
+        screenshot = s.screenshots and s.screenshots / f"first-screen-{name}.png"
+        require_on_first_screen(s.ana.page, buttons, screenshot)
+        if "Approve" in buttons:
+            s.ana.sees(".actions .subject", "Run service_restart on web-2?")
 
 
 def every_page_opens(s):

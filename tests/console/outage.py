@@ -129,6 +129,8 @@ def a_resolved_alert_has_a_postmortem(s):
         expect(page.locator("#summary dd").first).to_be_in_viewport(ratio=1)
         for name in ["Acknowledge", "Resolve", silence]:
             expect(page.get_by_role("button", name=name)).to_be_in_viewport(ratio=1)
+    screenshot = s.screenshots and s.screenshots / "first-screen-outage.png"
+    looks.require_on_first_screen(page, ["Acknowledge", "Approve"], screenshot)
     s.ana.sees("#harm .key", "postgresql.conf")
     s.ana.press(silence)
     s.ana.sees("#notice", "Silenced postgresql on db-1")

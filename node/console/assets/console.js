@@ -8,7 +8,7 @@ const INCOMPLETE_INTERVAL_MS = 500;
 const REQUEST_TIMEOUT_MS = 10000;
 // A page that has not been updated for this long says so, even while a request is pending.
 const MAX_AGE_MS = 8000;
-// How long approval buttons are disabled after their card has moved.
+// How long approval buttons are disabled after their form has moved or appeared.
 const SETTLE_DELAY_MS = 1000;
 // How long a chart keeps the readout that the pointer selected.
 const READOUT_HOLD_MS = 4000;
@@ -82,14 +82,14 @@ function patch(old, fresh) {
   }
 }
 
-// A tap that was meant for one plan must not approve the plan that has taken its place.
+// A tap must not answer a plan that has just taken the place of another, or has just appeared.
 function guardApprovals(update) {
-  const cards = () => [...document.querySelectorAll(".approval")];
-  const before = cards().map((card) => card.id);
+  const forms = () => [...document.querySelectorAll("form[id^=answer-]")];
+  const before = forms().map((form) => form.id);
   update();
-  cards().forEach((card, place) => {
-    if (place >= before.length || before[place] === card.id) return;
-    for (const button of card.querySelectorAll("button[name]")) {
+  forms().forEach((form, place) => {
+    if (before[place] === form.id) return;
+    for (const button of form.querySelectorAll("button[name]")) {
       button.disabled = true;
       setTimeout(() => (button.disabled = false), SETTLE_DELAY_MS);
     }

@@ -87,7 +87,7 @@ fn page(v: &Visit, alert: &AlertView, account: &Postmortem) -> Page {
     let mut requests = v.approvals.clone();
     requests.retain(|request| alert.requests().any(|id| *id == request.id));
     let (path, headline) = (alerts::path(alert), &account.briefing.headline);
-    // On a phone, the cause and the buttons must fit the first screen.
+    // On a phone, the buttons and the start of the cause must fit the first screen.
     let mut rest = account.briefing.clone();
     let cause = std::mem::take(&mut rest.cause);
     let body = html! {
@@ -95,8 +95,8 @@ fn page(v: &Visit, alert: &AlertView, account: &Postmortem) -> Page {
         h1.long { (headline) }
         (alerts::meta(v, alert))
         div #summary .card {
-            @if !cause.is_empty() { dl { dt { "Cause" } dd { @for line in &cause { p { (line) } } } } }
             (alerts::buttons(v, alert))
+            @if !cause.is_empty() { dl { dt { "Cause" } dd { @for line in &cause { p { (line) } } } } }
             dl { (changes::briefing(&rest, &analysis, v.now)) }
         }
         div #plans { @if !requests.is_empty() { (approval::of_alert(v, alert, &requests)) } }

@@ -135,6 +135,25 @@ fn plan(v: &Visit, equal: &[&ApprovalView], has_incident: bool, form: &Markup) -
     }
 }
 
+/// Names what the buttons answer. A phone keeps them in view, also while their plan is not.
+fn subject(requests: &[ApprovalView]) -> Markup {
+    let Some(first) = requests.first() else {
+        return html! {};
+    };
+    let is_same = requests.iter().all(|r| r.playbook == first.playbook);
+    let is_routine = requests.iter().all(|r| r.review.impact == "routine");
+    html! {
+        p.subject {
+            a href={ "#" (first.id) } {
+                @if is_same { "Run " (first.playbook) } @else { "Run several playbooks" }
+                @if requests.len() == 1 { " on " (first.host) } @else { " in " (requests.len()) " plans" }
+                "?"
+            }
+            " " (impact_badge(if is_routine { "routine" } else { "change" }))
+        }
+    }
+}
+
 /// Returns the form that answers requests. A hidden field names the plans that were shown.
 fn form(v: &Visit, requests: &[ApprovalView], path: &str, (field, plans): (&str, &str)) -> Markup {
     if !v.may("approve") {
@@ -158,6 +177,7 @@ fn form(v: &Visit, requests: &[ApprovalView], path: &str, (field, plans): (&str,
             button hidden disabled {}
             label.wide { "Comment for the audit log" input name="comment" maxlength="500"; }
             div.actions.wrap {
+                (subject(requests))
                 @if !has_approved && !is_frozen { button.primary #{ "approve-" (id) } name="answer" value="approve" { "Approve" @if requests.len() > 1 { " all " (requests.len()) } } }
                 button name="answer" value="deny" { "Deny" }
                 @if !has_approved && !is_frozen && requests.iter().all(|r| r.review.may_stand()) {
