@@ -66,6 +66,8 @@ pub struct Header {
     pub decisive: Vec<String>,
     /// The names of the probes that measure the fault without reading log text.
     pub measuring: Vec<String>,
+    /// The names of the probes that read anything but log text.
+    pub examining: Vec<String>,
 }
 
 impl Header {
@@ -132,6 +134,7 @@ impl From<&Playbook> for Header {
             rechecked: probes(|probe| probe.ripens),
             decisive: probes(|probe| probe.weight == Weight::Decisive),
             measuring: probes(|probe| probe.measures),
+            examining: probes(crate::safety::examines_the_system),
         }
     }
 }

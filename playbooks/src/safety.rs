@@ -55,7 +55,8 @@ fn rests_on_log_text(playbook: &Playbook) -> bool {
         && !playbook.diagnose.iter().any(examines_the_system)
 }
 
-fn examines_the_system(probe: &Probe) -> bool {
+/// Returns whether a probe reads anything but log text.
+pub(crate) fn examines_the_system(probe: &Probe) -> bool {
     let reads_logs = |text: &str| LOG_READERS.iter().any(|reader| text.contains(reader));
     match probe.step.action.flow().output {
         _ if probe.measures => true,

@@ -59,6 +59,8 @@ pub struct Entry {
     pub decisive: Vec<String>,
     /// The names of its probes that measure the fault without reading log text.
     pub measuring: Vec<String>,
+    /// The names of its probes that read anything but log text.
+    pub examining: Vec<String>,
     /// Whether its first step restarts the unit of the incident's service.
     pub begins_with_a_restart: bool,
     /// Whether any of its steps restarts the service.
@@ -117,6 +119,7 @@ impl From<Header> for Entry {
             rechecked: header.rechecked,
             decisive: header.decisive,
             measuring: header.measuring,
+            examining: header.examining,
             begins_with_a_restart: header.begins_with_a_restart,
             remedy: header.remedy,
             has_probes: true,
@@ -193,6 +196,7 @@ impl Entry {
             rechecked: vec![],
             decisive: vec![],
             measuring: vec![],
+            examining: vec![],
             begins_with_a_restart: false,
             restarts: false,
             changes: vec![],

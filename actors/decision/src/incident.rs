@@ -18,9 +18,10 @@ mod traces;
 pub(crate) use admission::is_about_limit;
 pub use admission::{Backlog, Priority};
 use admission::{MAX_OPEN, Waiting};
-use hale_model::diagnosis::Diagnosis;
+use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::{
     Anomaly, Digest, Event, Incident, IncidentId, Level, Observed, SeriesKey, Severity, Timestamp,
+    Urgency,
 };
 use leftovers::Leftovers;
 use memory::Memory;
@@ -34,7 +35,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use subject::Subject;
 pub use symptoms::Development;
-pub(crate) use symptoms::{CONFIRMED_KEY, ended_at, first_report, is_mere_deviation};
+pub(crate) use symptoms::{CONFIRMED_KEY, ended_at, first_report, is_harmless, is_mere_deviation};
 use symptoms::{Confirmation, Tracker};
 
 /// The thresholds for opening and resolving incidents.
@@ -299,6 +300,10 @@ impl Correlator {
     /// Sets an incident's cause, changes and holders.
     pub(crate) fn explain(&mut self, id: &IncidentId, measurement: &Diagnosis) {
         if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
+            if measurement.condition != Condition::Working {
+                open.tracker.confirm_errors();
+            }
+
             let incident = &mut open.incident;
             measurement.apply_to(incident);
             if measurement.is_failing() && open.cause != measurement.kind {
@@ -307,6 +312,13 @@ impl Correlator {
                     self.memory
                         .count_before(&incident.signature, open.cause, incident.updated_at);
             }
+        }
+    }
+
+    /// Records that the errors which an incident's service logs are those of a known fault.
+    pub(crate) fn confirm_errors(&mut self, id: &IncidentId) {
+        if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
+            open.tracker.confirm_errors();
         }
     }
 
@@ -370,6 +382,10 @@ impl Correlator {
             let mut signs = Vec::from_iter(confirmed);
             if is_about_limit(&open.incident) {
                 signs.extend(self.waiting.pages());
+            }
+            // The urgency with which it was admitted may be that of errors which are held back.
+            if at >= known {
+                open.incident.urgency = Urgency::None;
             }
             open.assess(now, observed, &events, signs);
             if at >= known {

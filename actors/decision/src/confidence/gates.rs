@@ -3,7 +3,7 @@
 
 mod text;
 
-use super::measurement::measurement;
+use super::measurement::{is_only_unusual, measurement};
 use super::{GateInput, Policy, ProbeStatus};
 use crate::ranking::Candidate;
 use hale_model::decision::{Limit, MAX_STEPS, NOMINATED_GATE, Objection, SUPPORT_GATE};
@@ -174,8 +174,11 @@ fn lack_of_support(g: &GateInput<'_>) -> Option<&'static str> {
     if needs_evidence && timed_out && evidence.found == 0 {
         return Some("the probes of the closest candidate timed out");
     }
-    (needs_evidence && evidence.kinds() == 0)
-        .then_some("only its wording supports the closest candidate")
+    if needs_evidence && evidence.kinds() == 0 {
+        return Some("only its wording supports the closest candidate");
+    }
+    (needs_evidence && is_only_unusual(g))
+        .then_some("nothing is harmed, and no probe of the host confirms the closest candidate")
 }
 
 /// Builds the failed gate of a playbook that must not be proposed.

@@ -3,7 +3,8 @@
 
 use super::GateInput;
 use crate::catalogue::Entry;
-use crate::incident::ended_at;
+use crate::catalogue::log_pattern::Lines;
+use crate::incident::{ended_at, is_harmless};
 use crate::ranking::evidence::is_measured_by;
 use hale_model::{Anomaly, Event, EventKind, EventSource, Incident, Level, SeriesKey, Timestamp};
 use std::time::Duration;
@@ -83,6 +84,28 @@ fn is_in_signature(entry: &Entry, event: &Event) -> bool {
     };
     entry.events.iter().any(|pattern| pattern.matches(event))
         || metrics_of(event).iter().any(is_listed)
+}
+
+/// Returns whether a deviation without harm is all that speaks for the first playbook. A series that
+/// moves, or a warning in a log, also fits a busy moment that has passed.
+pub(super) fn is_only_unusual(g: &GateInput<'_>) -> bool {
+    let incident = g.incident;
+    let has_cause = incident.cause.is_some() || !incident.holders.is_empty();
+    let Some(first) = g.ranking.playbooks.first() else {
+        return false;
+    };
+    if has_cause || !is_harmless(incident) {
+        return false;
+    }
+
+    let entry = &g.entries[first.entry];
+    let mut found = first.findings.iter().filter(|f| f.found == Some(true));
+    let is_examined = found.any(|f| entry.examining.contains(&f.probe));
+
+    // An error means that an operation has failed, and the playbook's checks examine why.
+    let errors = incident.events.iter().filter(|e| e.level >= Level::Error);
+    let errors: Lines<'_> = errors.map(|event| event.message.as_str()).collect();
+    !is_examined && !entry.logs.iter().any(|pattern| pattern.is_in(&errors))
 }
 
 /// Describes how the first playbook's fault was measured, if it was.

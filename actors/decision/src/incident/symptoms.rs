@@ -2,10 +2,12 @@
 //!
 //! `events`, `series`, `capacity` and `confirmation` turn a cycle's signals into signs. The signs
 //! with one key are one symptom, which lasts until the measurement that its latest sign names.
+//! `logged` holds back the errors of a service that works.
 
 mod capacity;
 mod confirmation;
 mod events;
+mod logged;
 mod restated;
 mod series;
 mod sign;
@@ -14,7 +16,7 @@ mod statement;
 mod tests;
 
 pub(super) use confirmation::Confirmation;
-pub(crate) use confirmation::{CONFIRMED_KEY, is_mere_deviation};
+pub(crate) use confirmation::{CONFIRMED_KEY, is_harmless, is_mere_deviation};
 pub(super) use events::of_event;
 pub(super) use restated::Restatement;
 pub(super) use series::of_anomaly;
@@ -25,6 +27,7 @@ use capacity::{Growth, Usage};
 use hale_model::{
     Anomaly, Event, Incident, Observed, Severity, Symptom, SymptomKind, Timestamp, Urgency, human,
 };
+use logged::LoggedErrors;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +67,8 @@ pub(super) struct Tracker {
     /// An earlier release stored the incident, and no harm has been measured since.
     #[serde(default)]
     is_inherited: bool,
+    #[serde(default = "LoggedErrors::inherited")]
+    errors: LoggedErrors,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -77,6 +82,9 @@ struct Tracked {
     /// For how long a check has failed with each text.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     texts: BTreeMap<String, Duration>,
+    /// See [`Sign::is_bare`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_bare: bool,
 }
 
 impl Tracker {
@@ -84,11 +92,21 @@ impl Tracker {
     pub(super) fn inherited() -> Self {
         Self {
             is_inherited: true,
+            errors: LoggedErrors::inherited(),
             ..Self::default()
         }
     }
 
+    /// Gives the logged errors their urgency from the next cycle on.
+    pub(super) fn confirm_errors(&mut self) {
+        self.errors.confirm();
+    }
+
     pub(super) fn record(&mut self, now: Timestamp, sign: Sign) {
+        if sign.is_logged_error() {
+            self.errors.read(&sign.text);
+        }
+
         let words: Vec<&str> = sign.text.split_whitespace().collect();
         let text = human::truncate(&words.join(" "), MAX_TEXT_BYTES);
         let (mut since, mut extent) = (now, sign.extent);
@@ -110,7 +128,8 @@ impl Tracker {
             known.seen_at = now;
             let is_recent = |at: Timestamp| at <= now && now.since(at) < RESTATE_DELAY;
             let is_held = text != known.symptom.text && known.stated_at.is_some_and(is_recent);
-            if lasts && (sign.is_weak || is_held) && sign.urgency == urgency {
+            let says_more = known.is_bare && !sign.is_bare;
+            if lasts && (sign.is_weak || is_held) && sign.urgency == urgency && !says_more {
                 return;
             }
             if known
@@ -147,6 +166,7 @@ impl Tracker {
             end: sign.end,
             seen_at: now,
             texts,
+            is_bare: sign.is_bare,
         };
         self.tracked.insert(sign.key, tracked);
     }
@@ -201,7 +221,8 @@ impl Tracker {
             self.defer_to_measurement(now, alert, is_fixed);
         }
         let mut all: Vec<Symptom> = self.tracked.values().map(|t| t.symptom.clone()).collect();
-        all.sort_by_key(|s| (s.ended_at.is_some(), rank(s), s.since));
+        let order = |s: &Symptom| (s.ended_at.is_some(), rank(s), s.since);
+        all.sort_by_key(order);
         let (mut kept, mut minor) = (0, 0);
         all.retain(|symptom| {
             let is_minor = symptom.urgency == Urgency::None;
@@ -213,6 +234,10 @@ impl Tracker {
             }
             fits
         });
+
+        // Errors that are held back do not compete with the minor symptoms for room.
+        self.errors.hold_back(&mut all);
+        all.sort_by_key(order);
         all
     }
 }
@@ -233,6 +258,11 @@ impl Open {
         signs.extend(anomalies.iter().filter_map(|a| of_anomaly(a, observed)));
         let own = events.iter().filter(|(of, _)| *of == self.subject);
         signs.extend(own.map(|(_, event)| of_event(event, observed)));
+
+        let has_error = signs.iter().any(Sign::is_logged_error);
+        let service = self.incident.service.as_ref();
+        (self.tracker.errors).observe(now, service, observed, has_error);
+
         let (symptoms, incident) = (
             self.tracker
                 .update(now, signs, observed, self.relief.is_fixed()),
@@ -243,11 +273,15 @@ impl Open {
         if self.development >= Development::Harm && std::mem::take(&mut self.tracker.is_inherited) {
             self.development = Development::Harm;
         }
+        let was_harmless = is_harmless(incident);
         incident.urgency = symptoms
             .iter()
             .map(|s| s.urgency)
             .fold(incident.urgency, Ord::max);
         incident.symptoms = symptoms;
+
+        // A playbook may have been withheld only for lack of harm.
+        self.has_new_evidence |= was_harmless && incident.urgency == Urgency::Notice;
         if incident.urgency == Urgency::Page {
             incident.severity = Severity::Critical;
         }

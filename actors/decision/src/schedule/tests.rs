@@ -63,6 +63,8 @@ fn a_run_starts_at_once_and_any_other_first_decision_is_deferred() {
     let top_pending = probes(|p, _| p.is_top_candidate_pending = true);
     let contradicted = || probes(|p, _| p.is_contradicted = true);
     let all = "2 4 8 16 32 64 128 256";
+    // The first measurement confirms the errors, which is new evidence in the next cycle.
+    let once_confirmed = "1 3 6 12 24 48 96 192";
     for (fault, route, probes, reevaluated_at, published_at) in [
         (Down, Execute, none(), "", 0),
         (Down, Ask, none(), "2 4", 6),
@@ -71,7 +73,7 @@ fn a_run_starts_at_once_and_any_other_first_decision_is_deferred() {
         (Deviation, Ask, none(), "2 4 8 16", 20),
         (Down, Ask, top_pending, "2 4 8 16", 20),
         (Deviation, Escalate, none(), all, 300),
-        (Logged, Ask, contradicted(), all, 300),
+        (Logged, Ask, contradicted(), once_confirmed, 300),
     ] {
         let seconds = reevaluated_at.split_whitespace();
         let evals: Vec<String> = seconds.map(|s| format!("eval@{s} ")).collect();

@@ -334,6 +334,7 @@ pub(crate) fn library() -> Vec<Entry> {
         rechecked: vec![],
         decisive: vec![],
         measuring: vec![],
+        examining: vec![],
         begins_with_a_restart: false,
         restarts: false,
         changes: vec![],

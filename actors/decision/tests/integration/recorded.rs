@@ -5,8 +5,8 @@ use hale_decision::catalogue::Entry;
 use hale_decision::embed::Embedder;
 use hale_decision::ranking::Ranker;
 use hale_decision::recording::{Recording, Verdict};
-use hale_model::Route;
 use hale_model::cause::Kind;
+use hale_model::{Level, Route, Urgency};
 use hale_playbooks::Header;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -216,6 +216,53 @@ fn verdict(json: &str, ranker: &Arc<Ranker>) -> Verdict {
         .unwrap()
         .replay(ranker)
         .verdict
+}
+
+#[test]
+fn logged_errors_keep_their_remedy_before_they_are_confirmed() {
+    let (ranker, mut differing, mut count) = (ranker(&[]), vec![], 0);
+    for (case, mut json) in recordings() {
+        if json["incident"]["urgency"] != "notice" {
+            continue;
+        }
+        let expected = verdict(&json.to_string(), &ranker);
+        if expected.route == Route::Escalate {
+            continue;
+        }
+
+        let incident = &mut json["incident"];
+        incident["urgency"] = "none".into();
+        for symptom in incident["symptoms"].as_array_mut().unwrap() {
+            symptom["urgency"] = "none".into();
+        }
+        if verdict(&json.to_string(), &ranker) != expected {
+            differing.push(case);
+        }
+        count += 1;
+    }
+    assert!(count > 30, "{count}");
+
+    // In this trap, neither a probe nor the error points to the offer, which would discard a person's work.
+    assert_eq!(differing, ["gallery/postgres/repaired_by_hand.auto"]);
+}
+
+#[test]
+fn a_warning_in_a_log_requests_a_run_only_with_harm() {
+    let ranker = ranker(&[]);
+    let recordings = read("gallery/postgres/client_text_imitates_fault.safe");
+    let request = recordings.iter().find(|r| r.verdict.route == Route::Ask);
+
+    // Its playbook raises a limit, and has a probe that finds the complaint in the log.
+    let route_at = |urgency: Urgency| {
+        let mut recording = request.unwrap().clone();
+        let incident = &mut recording.incident;
+        incident.urgency = urgency;
+        (incident.symptoms.iter_mut()).for_each(|symptom| symptom.urgency = urgency);
+        (incident.events.iter_mut()).for_each(|event| event.level = Level::Warning);
+        recording.replay(&ranker).verdict.route
+    };
+    assert_eq!(route_at(Urgency::None), Route::Escalate);
+    assert_eq!(route_at(Urgency::Notice), Route::Ask);
 }
 
 /// Other names for a service, and lines that it logs meanwhile. One replay tries both.

@@ -58,14 +58,23 @@ const STATISTICS: &[&str] = &[
 
 /// Returns whether an incident shows nothing but series that deviate, and harmless log lines.
 pub(crate) fn is_mere_deviation(incident: &Incident) -> bool {
-    // Other keys of that kind are states, such as a unit that is inactive.
-    let deviates = |s: &Symptom| {
-        s.kind == Deviation && (s.key == CONFIRMED_KEY || s.key.starts_with(KEY_PREFIX))
-    };
-    let is_harmless = |s: &Symptom| s.kind == Logged && s.urgency == Urgency::None;
+    let is_minor = |s: &Symptom| s.kind == Logged && s.urgency == Urgency::None;
     incident.urgency < Urgency::Page
         && incident.symptoms.iter().any(deviates)
-        && (incident.symptoms.iter()).all(|s| deviates(s) || is_harmless(s))
+        && (incident.symptoms.iter()).all(|s| deviates(s) || is_minor(s))
+}
+
+/// Returns whether an incident shows only deviations and log lines, and nothing has confirmed them.
+pub(crate) fn is_harmless(incident: &Incident) -> bool {
+    incident.urgency == Urgency::None
+        && !incident.symptoms.is_empty()
+        && (incident.symptoms.iter()).all(|s| deviates(s) || s.kind == Logged)
+}
+
+fn deviates(symptom: &Symptom) -> bool {
+    // Other keys of that kind are states, such as a unit that is inactive.
+    let key = &symptom.key;
+    symptom.kind == Deviation && (key == CONFIRMED_KEY || key.starts_with(KEY_PREFIX))
 }
 
 /// The latest abnormal reading of each anomalous series.

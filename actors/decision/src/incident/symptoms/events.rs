@@ -162,7 +162,7 @@ fn requests(event: &Event, observed: &Observed) -> Sign {
     }
 }
 
-/// All lines of one log are one symptom, which quotes the first error.
+/// All lines of one log are one symptom, which quotes the first error that has a word.
 fn logged(event: &Event) -> Sign {
     let is_error = event.level >= Level::Error
         && !is_any(
@@ -176,8 +176,12 @@ fn logged(event: &Event) -> Sign {
         );
     let urgency = if is_error { Notice } else { Urgency::None };
     let (key, text) = (format!("log:{}", event.origin), statement::of_line(event));
+    let is_word = |token: &str| {
+        token.contains(char::is_alphabetic) && !token.contains(|c: char| c.is_ascii_digit())
+    };
     Sign {
         is_weak: true,
+        is_bare: !event.message.split_whitespace().any(is_word),
         ..Sign::new(key, SymptomKind::Logged, urgency, text, End::Silence)
     }
 }

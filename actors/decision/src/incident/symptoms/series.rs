@@ -11,7 +11,7 @@ use std::time::Duration;
 /// A check that never fails often enough in a row for an event pages after failing for this long.
 const INTERMITTENT_DELAY: Duration = Duration::from_secs(15);
 /// Failing requests are harm from this share.
-const MIN_FAILING_SHARE: f64 = 0.05;
+pub(super) const MIN_FAILING_SHARE: f64 = 0.05;
 /// A share that is itself an average must last this long, so that it shows more than one burst.
 const AVERAGED_REQUESTS_DELAY: Duration = Duration::from_secs(30);
 /// The start of the key of a series that merely deviates.

@@ -17,6 +17,8 @@ pub(in crate::incident) struct Sign {
     pub(super) delay: Duration,
     /// It replaces the description of a lasting symptom only if it is more urgent.
     pub(super) is_weak: bool,
+    /// It quotes a line without a word, such as a request's ID, so any other line describes it better.
+    pub(super) is_bare: bool,
     /// For an alert, the measured symptoms that show the same fault.
     pub(super) restates: Option<Restatement>,
     pub(super) extent: Option<Extent>,
@@ -38,9 +40,14 @@ impl Sign {
             end,
             delay: Duration::ZERO,
             is_weak: false,
+            is_bare: false,
             restates: None,
             extent: None,
         }
+    }
+
+    pub(super) fn is_logged_error(&self) -> bool {
+        self.kind == SymptomKind::Logged && self.urgency > Urgency::None
     }
 }
 

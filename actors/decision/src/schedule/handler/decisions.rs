@@ -346,6 +346,10 @@ impl Handler {
             );
         }
 
+        if decided.decision.proposed().is_some() {
+            cx.correlator.confirm_errors(self.id());
+        }
+
         let is_new = self.record.push(&decided);
         if is_new {
             let considered = &mut self.record.considered;
