@@ -11,7 +11,7 @@ use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
 use hale_model::record::Record;
 use hale_model::stats::{Distribution, Figures, Outages, Period, Stats, Suggestion};
-use hale_model::{IncidentId, OutcomeStatus, Timestamp};
+use hale_model::{IncidentId, OutcomeStatus, Timestamp, Urgency};
 use jiff::ToSpan as _;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -53,6 +53,8 @@ enum Ending {
 struct Incident {
     groups: Groups,
     ending: Ending,
+    /// It has had no urgency and no plan, so it is a deviation that does not count.
+    is_harmless: bool,
     detect_seconds: Option<f64>,
     resolve_seconds: Option<f64>,
 }
@@ -170,7 +172,11 @@ impl Collector {
         let detect = record
             .timestamp_first_signal
             .map(|first| record.timestamp_start.since(first));
+        let is_harmless = context.urgency == Some(Urgency::None)
+            && record.execution_id.is_none()
+            && matches!(outcome.status, S::Escalated | S::SelfResolved);
         let incident = Incident {
+            is_harmless: is_harmless && earlier.is_none_or(|e| e.is_harmless),
             groups: Groups {
                 playbook: earlier
                     .filter(|_| playbook.is_none())
@@ -236,7 +242,8 @@ impl Collector {
 
     /// Returns the statistics of the entries added, labelled with their time range.
     pub fn finish(mut self, from: Option<Timestamp>, until: Option<Timestamp>) -> Stats {
-        for incident in std::mem::take(&mut self.incidents).into_values() {
+        let incidents = std::mem::take(&mut self.incidents).into_values();
+        for incident in incidents.filter(|incident| !incident.is_harmless) {
             self.count(&incident.groups, |tally| {
                 let figures = &mut tally.figures;
                 figures.incidents += 1;
@@ -366,6 +373,7 @@ mod tests {
         for (n, (incident, status, is_approved, seconds)) in (1..).zip(records) {
             let mut report = report_of(*status);
             report.incident.id = incident.parse().unwrap();
+            report.incident.urgency = Urgency::Page;
             report.incident.anomalies[0].since = at(-n);
             report.ended_at = at(*seconds);
             report.outcome.rollback_triggered = *status == OutcomeStatus::RolledBack;
@@ -431,6 +439,36 @@ mod tests {
         assert_eq!(weeks, [("2026-02-09", 3), ("2026-02-16", 1)]);
         assert_eq!(all.by_service["postgresql"], all.total);
         assert_eq!(stats(&log, Some("another")).total, Figures::default());
+    }
+
+    #[test]
+    fn a_record_without_urgency_counts_only_with_a_plan_or_later_harm() {
+        let count = |status, has_plan: bool, later: Option<Urgency>| {
+            let mut record = record::of(&report_of(status), key(1).node_id(), None);
+            record.incident_context.urgency = Some(Urgency::None);
+            record.execution_id.take_if(|_| !has_plan);
+            let mut collector = Collector::default();
+            collector.add_record(&record, false);
+
+            let summary = later.map(|urgency| {
+                json!({
+                    "id": record.incident_id, "host": "db-01", "title": "", "symptom": "",
+                    "urgency": urgency, "opened_at": at(0), "is_announced": false, "pages": [],
+                })
+            });
+            let incidents = Vec::from_iter(summary);
+            let history = json!({"host": "db-01", "observed": [], "incidents": incidents});
+            let histories = [serde_json::from_value(history).unwrap()];
+            collector.add_histories(&histories, &crate::log::Filter::default());
+            collector.finish(None, None).total.incidents
+        };
+
+        use OutcomeStatus::{Escalated, Expired, SelfResolved, Success};
+        assert_eq!(count(Escalated, false, None), 0);
+        assert_eq!(count(SelfResolved, false, Some(Urgency::None)), 0);
+        assert_eq!(count(Escalated, false, Some(Urgency::Notice)), 1);
+        assert_eq!(count(Success, true, Some(Urgency::None)), 1);
+        assert_eq!(count(Expired, true, None), 1);
     }
 
     #[test]

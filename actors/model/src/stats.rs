@@ -204,7 +204,8 @@ pub struct Suggestion {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StatsFigures")]
 pub struct Figures {
-    /// Incidents, with or without a record. The next 5 counts add up to this.
+    /// Incidents, with or without a record. Deviations without harm do not count. The next 5 counts
+    /// add up to this.
     pub incidents: u64,
     /// Incidents fixed by a run that no operator started or approved.
     pub resolved_unattended: u64,

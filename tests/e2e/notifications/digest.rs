@@ -15,6 +15,12 @@ fn an_unannounced_incident_survives_a_restart_and_reaches_the_digest() {
     let window = ["maintenance", "start", "--for", "1h", "--reason", "deploy"];
     assert_eq!(scene.node.cli(&window).code, Some(0));
     scene.service.break_it();
+
+    // A check that has failed only once is a deviation without harm, which does not count.
+    wait_for("the failure counts", WAIT_TIMEOUT, || {
+        let stats = scene.node.get("/v1/stats?service=echo");
+        (stats["total"]["incidents"] == 1).then_some(())
+    });
     let now: Timestamp = wait_for("the incident is listed", WAIT_TIMEOUT, || {
         let digest = scene.node.get("/v1/digest");
         digest["groups"]

@@ -3,7 +3,7 @@
 use super::{Collector, Ending, Groups, Incident, first_day};
 use crate::log::Filter;
 use hale_model::history::{self, HostHistory, IncidentSummary, ObservedPeriod};
-use hale_model::{HostName, ServiceName, Timestamp};
+use hale_model::{HostName, ServiceName, Timestamp, Urgency};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -31,7 +31,10 @@ impl Collector {
         incidents.retain(|incident| is_selected(&incident.host));
         for summary in &incidents {
             let detect_seconds = summary.detect_ms.map(|ms| ms as f64 / 1000.0);
+            let is_harmless = summary.urgency == Urgency::None && !summary.is_fixed;
             if let Some(recorded) = self.incidents.get_mut(&summary.id) {
+                // A record has the urgency of its time, which may have risen since.
+                recorded.is_harmless &= is_harmless;
                 recorded.detect_seconds = detect_seconds.or(recorded.detect_seconds);
             } else if (from..until).contains(&summary.opened_at) {
                 let ending = match summary.ended_at {
@@ -43,6 +46,7 @@ impl Collector {
                 let incident = Incident {
                     groups,
                     ending,
+                    is_harmless,
                     detect_seconds,
                     resolve_seconds: None,
                 };
@@ -143,7 +147,7 @@ mod tests {
             service: None,
             title: String::new(),
             symptom: String::new(),
-            urgency: hale_model::Urgency::Page,
+            urgency: Urgency::Page,
             opened_at: day(n),
             ended_at: Some(day(n + 1)),
             detect_ms: Some(1500),
@@ -166,6 +170,18 @@ mod tests {
             digest_until: None,
             risks: vec![],
         }
+    }
+
+    #[test]
+    fn a_deviation_without_harm_does_not_count() {
+        let mut host = host("a", &[(5, false), (7, false), (9, false)]);
+        host.incidents[0].urgency = Urgency::None;
+        host.incidents[1].urgency = Urgency::Notice;
+
+        let mut collector = Collector::default();
+        collector.add_histories(&[host], &Filter::default());
+        let total = collector.finish(None, None).total;
+        assert_eq!((total.incidents, total.self_resolved), (2, 2));
     }
 
     #[test]

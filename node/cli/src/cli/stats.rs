@@ -27,9 +27,10 @@ An outage is a time in which a service did not serve its clients. Incidents with
 outage. Maintenance does not count, nor does a failure that ends within 15 s without a fix. A run
 counts as the fix only if the verdict on the service confirmed it.
 
-Every incident counts, with or without an audit record. DETECT is the median time from the last
-passing check, or else the first abnormal signal, to the incident. RESOLVE is the median time from
-there to a verified fix. A host-week is one host that was observed for one week.")]
+An incident counts with or without an audit record. A deviation without harm does not: it has the
+urgency `none`, and no playbook was proposed for it. DETECT is the median time from the last passing
+check, or else the first abnormal signal, to the incident. RESOLVE is the median time from there to
+a verified fix. A host-week is one host that was observed for one week.")]
 pub(crate) struct StatsArgs {
     #[command(flatten)]
     period: PeriodArgs,
