@@ -9,6 +9,7 @@ import access
 import autonomy
 import backtest
 import changes
+import deviations
 import fleet
 import journey
 import looks
@@ -70,6 +71,7 @@ SUITES = {
     "console": (World, TESTS),
     "outage": (outage.Outage, OUTAGE_TESTS),
     "autonomy": (autonomy.Doubtful, [autonomy.an_approval_for_good_is_listed_and_can_be_revoked]),
+    "deviations": (deviations.Scanned, deviations.TESTS),
     "backtest": (backtest.Recording, backtest.TESTS),
     "fleet": (fleet.Fleet, [fleet.an_outage_of_half_the_fleet_is_one_card]),
 }
@@ -112,7 +114,7 @@ def main():
     target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[2] / "target")
     binary = sandbox.install(os.environ.get("HALE_BIN") or target / "debug/hale", scratch / "bin")
     report = Report()
-    for name in options.suite or ["console", "outage", "backtest"]:
+    for name in options.suite or ["console", "outage", "deviations", "backtest"]:
         create, tests = SUITES[name]
         world = create(binary, scratch / name)
         if report.check(f"{name}::the_cluster_starts", world.start):

@@ -118,6 +118,9 @@ pub struct Status {
     pub drops: Vec<Dropped>,
     /// The number of open incidents.
     pub incidents_open: u64,
+    /// How many of those are deviations without harm.
+    #[serde(default)]
+    pub deviations_open: u64,
     /// The number of pending approval requests.
     pub approvals_waiting: u64,
     /// The number of running executions.
@@ -296,6 +299,14 @@ impl IncidentRow {
         let is_proposed = self.route.is_some_and(|route| route != Route::Escalate)
             || !matches!(self.outcome, None | Some(Escalated | SelfResolved));
         self.playbook.as_ref().filter(|_| is_proposed)
+    }
+
+    /// Returns whether it is a deviation without harm: it has no urgency, and Hale has had no plan.
+    pub fn is_harmless(&self) -> bool {
+        use OutcomeStatus::{Escalated, SelfResolved};
+        self.urgency == hale_model::Urgency::None
+            && matches!(self.route, None | Some(Route::Escalate))
+            && matches!(self.outcome, None | Some(Escalated | SelfResolved))
     }
 
     /// Summarizes an incident with its decision and outcome.

@@ -48,13 +48,17 @@ macro_rules! action {
     };
 }
 
-const PAGES: [(&str, Handler); 25] = [
+const PAGES: [(&str, Handler); 26] = [
     ("/ui/", page!(pages::overview::page)),
     ("/ui/alerts", page!(pages::alerts::all)),
     ("/ui/alerts/{id}", action!(pages::alerts::one)),
     ("/ui/services", page!(pages::services::all)),
     ("/ui/services/{id}", page!(pages::services::one)),
     ("/ui/incidents", page!(pages::incidents::page)),
+    (
+        "/ui/incidents/deviations",
+        page!(pages::incidents::deviations),
+    ),
     ("/ui/incidents/{id}", page!(pages::incident::page)),
     ("/ui/incidents/{id}/proof", action!(actions::proof)),
     ("/ui/approvals", page!(pages::approvals::page)),

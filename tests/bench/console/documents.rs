@@ -143,6 +143,7 @@ fn row(scenario: &Scenario) -> Value {
         "severity": severity(scenario), "state": "$state$", "opened_at": "$opened$",
         "updated_at": "$ended$", "resolved_at": "#$resolved$#", "playbook": scenario.playbook,
         "confidence": 0.93, "route": route(scenario), "outcome": scenario.outcome,
+        "urgency": "notice",
     })
 }
 

@@ -36,6 +36,7 @@ pub(crate) async fn search_incidents(c: Call) -> Reply<IncidentMatches> {
         query: query.clone(),
         severity: c.text("severity").map(str::to_owned),
         outcome: c.text("outcome").map(str::to_owned),
+        is_harmless: c.text("harmless").map(|_| c.flag("harmless")),
         playbook: c.parsed("playbook")?,
         words: words.map(str::to_lowercase).collect(),
     };

@@ -13,6 +13,8 @@ pub struct IncidentSearch {
     pub severity: Option<String>,
     /// The name of an outcome.
     pub outcome: Option<String>,
+    /// Whether it is a deviation without harm.
+    pub is_harmless: Option<bool>,
     /// The playbook that was proposed or run.
     pub playbook: Option<PlaybookName>,
     /// Words in lower case.
@@ -26,6 +28,7 @@ impl IncidentSearch {
         self.query.wants_row(row)
             && is(&self.severity, Some(row.severity.as_str()))
             && is(&self.outcome, row.outcome.map(|outcome| outcome.as_str()))
+            && (self.is_harmless).is_none_or(|wanted| wanted == row.is_harmless())
             && (self.playbook.is_none() || self.playbook.as_ref() == row.proposed())
             && (self.words.is_empty() || self.has_words(row))
     }

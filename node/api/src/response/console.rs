@@ -1,7 +1,7 @@
 //! Responses from a node's cache of the fleet, and login links.
 
 use super::IncidentRow;
-use hale_model::{HostName, NodeMode, Severity, Timestamp};
+use hale_model::{HostName, NodeMode, Severity, Timestamp, Urgency};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub enum HostHealth {
     /// Gossip reports the host as down.
     Down,
-    /// The host has an open critical incident.
+    /// The host has an open critical incident whose urgency is not `none`.
     Critical,
     /// Gossip reports the host as alive, but it did not respond to the last request.
     Unresponsive,
@@ -23,7 +23,7 @@ pub enum HostHealth {
     Pending,
     /// The host's node was stopped on purpose.
     Stopped,
-    /// The host responded, and has no open incident and no problem.
+    /// The host responded, and has no problem and no open incident but deviations without harm.
     Healthy,
 }
 
@@ -42,7 +42,7 @@ pub struct FleetHost {
     pub mode: Option<NodeMode>,
     /// The problems of its node, including sources that it cannot read.
     pub problems: Vec<String>,
-    /// The number of its open incidents in the caller's scope.
+    /// The number of its open incidents in the caller's scope, except deviations without harm.
     pub incidents_open: u64,
 }
 
@@ -64,7 +64,7 @@ impl Fleet {
     /// Adds the incidents to their hosts' health, and keeps and counts the visible ones. A host must
     /// not look healthy because its incident is hidden.
     pub fn count_incidents(&mut self, is_visible: impl Fn(&IncidentRow) -> bool) {
-        for row in &self.incidents {
+        for row in self.incidents.iter().filter(|row| !row.is_harmless()) {
             let found = self.hosts.binary_search_by(|h| h.host.cmp(&row.host));
             let Some(host) = found.ok().and_then(|at| self.hosts.get_mut(at)) else {
                 continue;
@@ -72,7 +72,7 @@ impl Fleet {
             host.incidents_open += u64::from(is_visible(row));
             if matches!(host.health, HostHealth::Healthy | HostHealth::Warning) {
                 host.health = match row.severity {
-                    Severity::Critical => HostHealth::Critical,
+                    Severity::Critical if row.urgency > Urgency::None => HostHealth::Critical,
                     _ => HostHealth::Warning,
                 };
             }

@@ -38,6 +38,9 @@ pub struct ClusterSummary {
     pub voters_responding: u64,
     /// The number of open incidents.
     pub incidents_open: u64,
+    /// How many of those are deviations without harm.
+    #[serde(default)]
+    pub deviations_open: u64,
     /// The number of running executions.
     pub executions_running: u64,
     /// The hosts that are not ready or report problems, sorted.

@@ -100,6 +100,7 @@ impl Backend for Fake {
             dropped: 0,
             drops: vec![],
             incidents_open: 1,
+            deviations_open: 0,
             approvals_waiting: 1,
             executions_running: 1,
             playbooks: 15,
@@ -203,9 +204,13 @@ impl HostBackend for Fake {
     }
 
     async fn fleet(&self) -> Reply<hale_api::Fleet> {
+        let row = IncidentRow {
+            urgency: Urgency::Page,
+            ..IncidentRow::of(&incident(), None, None)
+        };
         let view = json!({
             "hosts": [{"host": host(), "health": "healthy", "problems": [], "incidents_open": 0}],
-            "incidents": [IncidentRow::of(&incident(), None, None)],
+            "incidents": [row],
             "poll_interval_ms": 2000,
         });
         Ok(serde_json::from_value(view).unwrap())

@@ -24,7 +24,11 @@ pub(super) fn print(c: &ClusterSummary, own: &Status, out: &Out) -> Result<(), C
         "{} of {} hosts responded, {} open, {} running",
         count(c.responding),
         count(c.hosts),
-        many(c.incidents_open, "incident", "incidents"),
+        many(
+            c.incidents_open.saturating_sub(c.deviations_open),
+            "incident",
+            "incidents"
+        ),
         many(c.executions_running, "playbook", "playbooks"),
     );
     out.fact("cluster", &text)?;

@@ -157,16 +157,20 @@ fn table(rows: &[IncidentRow], playbooks: &[Option<String>], out: &Out) -> Table
     ];
     let mut table = Table::new(head).with_flexible_end();
     for (row, playbook) in rows.iter().zip(playbooks) {
+        let styled = |text: &str, style| match row.is_harmless() {
+            true => plain(text),
+            false => (text.into(), style),
+        };
         table.row([
             plain(&row.id),
             plain(out.shortened(row.host.as_str(), MAX_HOST_WIDTH)),
             plain(row.urgency.as_str()),
-            (row.severity.as_str().into(), severity_style(row.severity)),
+            styled(row.severity.as_str(), severity_style(row.severity)),
             state_cell(row.state, row.from_audit_log),
             plain(age(row.opened_at)),
             row.outcome.map_or_else(
                 || maybe(None::<&str>),
-                |o| (o.as_str().into(), outcome_style(o)),
+                |o| styled(o.as_str(), outcome_style(o)),
             ),
         ]);
         let title = headline(&row.title, row.service.as_ref(), &row.host);

@@ -20,9 +20,9 @@ Examples:
 In JSON and messages, the ledger is the cluster state that Raft replicates: members, leases,
 approvals and budgets. It is distinct from the audit log.
 
-Exits with 1 if this node is not ready, has a problem or has an open incident. The state of the
-other hosts and of the telemetry sources does not change the exit code, nor do silences or the
-warning about local tokens that are not confined.")]
+Exits with 1 if this node is not ready, has a problem or has an open incident. A deviation without
+harm does not change the exit code. Nor does the state of the other hosts and of the telemetry
+sources, a silence, or the warning about local tokens that are not confined.")]
 pub(crate) struct StatusArgs {
     /// Read only this node's local state, without contacting other nodes
     #[arg(long)]
@@ -55,7 +55,8 @@ pub(super) async fn run(args: StatusArgs, client: &Client, out: &Out) -> Exit {
         }
     }
     let silences = silence::active(client).await?;
-    let wrong = !s.ready || !s.problems.is_empty() || s.incidents_open > 0;
+    let has_incidents = s.incidents_open > s.deviations_open;
+    let wrong = !s.ready || !s.problems.is_empty() || has_incidents;
     out.value(&Report {
         node: &s,
         cluster: cluster.as_ref(),
@@ -65,13 +66,15 @@ pub(super) async fn run(args: StatusArgs, client: &Client, out: &Out) -> Exit {
         Some(c) => c.responding < c.hosts || !c.unhealthy.is_empty(),
         None => s.ledger.members_alive < s.ledger.members_known,
     };
-    let has_incidents_elsewhere = cluster.as_ref().is_some_and(|c| c.incidents_open > 0);
+    let has_incidents_elsewhere = cluster
+        .as_ref()
+        .is_some_and(|c| c.incidents_open > c.deviations_open);
     let has_failing_source = s.sources.iter().any(|s| s.state == SourceState::Failing);
     let (style, word) = match () {
         () if !s.ready || !s.problems.is_empty() => (Style::Bad, "unhealthy"),
         () if s.freeze.frozen => (Style::Warn, "frozen"),
         () if s.maintenance.iter().any(|w| w.service.is_none()) => (Style::Warn, "in maintenance"),
-        () if s.incidents_open > 0 => (Style::Warn, "incidents open"),
+        () if has_incidents => (Style::Warn, "incidents open"),
         () if is_degraded => (Style::Warn, "cluster degraded"),
         () if has_incidents_elsewhere => (Style::Warn, "incidents open on other hosts"),
         () if has_failing_source => (Style::Warn, "sources failing"),
@@ -160,11 +163,15 @@ fn facts(s: &Status, out: &Out) -> Result<(), CliError> {
             count(s.samples)
         ),
     )?;
+    let deviations = match s.deviations_open {
+        0 => String::new(),
+        n => format!(", and {} without harm", many(n, "deviation", "deviations")),
+    };
     out.fact(
         "incidents",
         &format!(
-            "{} open  {}",
-            count(s.incidents_open),
+            "{} open{deviations}  {}",
+            count(s.incidents_open.saturating_sub(s.deviations_open)),
             hint(s.incidents_open, "hale incidents")
         ),
     )?;

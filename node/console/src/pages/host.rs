@@ -75,6 +75,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     windows.retain(|window| window.concerns(&host));
     let rows = rows.map(|found| {
         let mut rows = found.incidents;
+        rows.retain(|row| !row.is_harmless());
         rows.sort_by_key(|row| !incidents::is_open(row));
         rows
     });
@@ -84,6 +85,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         html! {
             (incidents::list(v, &rows[..rows.len().min(MAX_INCIDENTS)], "No incident of this host is known."))
             @if rows.len() > MAX_INCIDENTS { p { a href=(url("/ui/incidents", "host", &host)) { "All incidents of this host" } } }
+            p.muted { a href=(url(super::incidents::DEVIATIONS.path, "host", &host)) { "Deviations without harm" } }
         }
     });
     let services = status.as_ref().map_or(&[][..], |status| &status.services);

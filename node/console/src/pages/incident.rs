@@ -40,12 +40,13 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let alert = alert.as_ref().ok();
     let runs = runs::collect(known, &why);
     let charts = evidence::charts(v, &view, &runs).await;
+    let outcome = why.incident.outcome.filter(|_| !why.incident.is_harmless());
     let body = html! {
         p.crumb { a href="/ui/incidents" { "Incidents" } " / " (incident.id) }
         h1.long { (briefing.headline) }
         p.meta {
             @if is_manual(&view) { (badge(Tone::Neutral, "Manual run")) } @else { (incidents::state_badge(&why.incident)) }
-            @if let (Some(status), None) = (why.incident.outcome, pending) { (incidents::outcome_badge(status)) }
+            @if let (Some(status), None) = (outcome, pending) { (incidents::outcome_badge(status)) }
             span { (view::host_link(&incident.host)) @if let Some(service) = &incident.service { " / " (service) } }
             @if !incident.environment.is_empty() { span { "in " (incident.environment) } }
             span { "opened " (relative(incident.opened_at, v.now)) }

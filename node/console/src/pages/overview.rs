@@ -1,5 +1,6 @@
 //! `/ui/`: what needs a person, the services, the latest fixes and deploys, and the hosts.
 
+use super::incidents::DEVIATIONS;
 use super::{Visit, list, services};
 use crate::background::State;
 use crate::params::url;
@@ -29,8 +30,6 @@ struct Triage<'a> {
     /// The open alerts. The other fields omit what these contain.
     alerts: &'a [AlertView],
     approvals: Vec<&'a ApprovalView>,
-    /// Incidents without urgency.
-    minor: Vec<&'a IncidentRow>,
     /// Incidents without a pending approval that Hale will not fix.
     escalated: Vec<&'a IncidentRow>,
     /// Incidents that Hale is working on or watching, or that maintenance covers.
@@ -51,12 +50,11 @@ impl<'a> Triage<'a> {
         notes: &'a [Note],
     ) -> Self {
         let is_covered = |host, service| windows.iter().any(|w| w.covers(host, service));
-        let mut open = Vec::from_iter(&fleet.incidents);
+        let mut open = Vec::from_iter(fleet.incidents.iter().filter(|row| !row.is_harmless()));
         open.retain(|row| v.approvals.iter().all(|a| a.incident != row.id));
         let alerted = BTreeSet::from_iter(alerts.iter().flat_map(|alert| &alert.incidents));
         open.retain(|row| !alerted.contains(&row.id));
         open.sort_by_key(|row| Reverse((row.urgency, row.severity)));
-        let minor = open.split_off(open.partition_point(|row| row.urgency > Urgency::None));
         let (escalated, handled): (Vec<_>, _) = open.into_iter().partition(|row| {
             incidents::is_left_to_operator(row)
                 && row.urgency == Urgency::Page
@@ -83,7 +81,6 @@ impl<'a> Triage<'a> {
                 .iter()
                 .filter(|a| !alerted.contains(&a.incident))
                 .collect(),
-            minor,
             escalated,
             handled,
             silent,
@@ -144,15 +141,6 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
                 }
             }))
         }
-        @if !triage.minor.is_empty() {
-            details #minor {
-                summary { (many(triage.minor.len() as u64, "incident", "incidents")) " without urgency" }
-                ul.rows {
-                    (incidents::items(v, triage.minor.iter().copied().take(MAX_LISTED)))
-                    (more(triage.minor.len(), "/ui/incidents?state=open"))
-                }
-            }
-        }
         @if triage.chores() > 0 {
             details #chores open[triage.alerts.is_empty()] {
                 summary { (many(triage.chores() as u64, "problem", "problems")) " with nodes or recurring faults" }
@@ -184,11 +172,9 @@ async fn stats(v: &Visit) -> Option<State<Stats>> {
 /// States the most important fact first. It claims health only if every host has confirmed it.
 fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Markup {
     let hosts = many(fleet.hosts.len() as u64, "host", "hosts");
-    let open = many(
-        fleet.incidents.len() as u64,
-        "open incident",
-        "open incidents",
-    );
+    let (deviations, incidents): (Vec<_>, Vec<_>) =
+        fleet.incidents.iter().partition(|row| row.is_harmless());
+    let open = many(incidents.len() as u64, "open incident", "open incidents");
     let worst = fleet.hosts.iter().map(|view| view.health).min();
     let is_severe = worst.is_some_and(|health| health <= HostHealth::Critical);
     let (tone, text) = match (triage.count() + triage.chores()) as u64 {
@@ -210,7 +196,7 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
         ),
         _ if !v.status.ready => (Tone::Warn, "The state of the cluster is uncertain".into()),
         _ if pending > 0 => (Tone::Neutral, format!("Checking {hosts}")),
-        _ if !fleet.incidents.is_empty() => (Tone::Info, format!("{open}, no person needed yet")),
+        _ if !incidents.is_empty() => (Tone::Info, format!("{open}, no person needed yet")),
         _ if worst == Some(HostHealth::Healthy) => (Tone::Good, "All hosts are healthy".into()),
         _ if v.me.scope.is_everything() => (Tone::Neutral, "Nothing needs a person".into()),
         _ => (Tone::Neutral, "Nothing in your scope needs a person".into()),
@@ -218,7 +204,14 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
     html! {
         div #headline .headline.(tone.class()) {
             h1 { (text) }
-            p { (hosts) " · " (open) " · " a href="/ui/alerts" { "recent alerts" } }
+            p {
+                (hosts) " · " (open) " · " a href="/ui/alerts" { "recent alerts" }
+                @if !deviations.is_empty() {
+                    " · " a href=(url(DEVIATIONS.path, "state", "open")) {
+                        (many(deviations.len() as u64, "deviation", "deviations")) " without harm"
+                    }
+                }
+            }
         }
     }
 }

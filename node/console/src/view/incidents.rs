@@ -37,11 +37,13 @@ pub(crate) fn is_open(row: &IncidentRow) -> bool {
     row.state == IncidentState::Open && !row.from_audit_log
 }
 
-/// Shows the urgency and severity of an open incident. A resolved one must not look urgent.
+/// Shows the urgency and severity of an open incident. One that is resolved or harmless must not
+/// look urgent.
 pub(crate) fn state_badge(row: &IncidentRow) -> Markup {
     let state = match (row.state, row.severity) {
         (IncidentState::Resolved, _) => badge(Tone::Neutral, "Resolved"),
         _ if row.from_audit_log => badge(Tone::Neutral, "State unknown"),
+        _ if row.is_harmless() => return badge(Tone::Neutral, "No harm seen"),
         (_, Severity::Critical) => badge(Tone::Bad, "Critical"),
         (_, Severity::Warning) => badge(Tone::Warn, "Warning"),
         (_, Severity::Info) => badge(Tone::Info, "Info"),
@@ -72,6 +74,7 @@ fn progress(v: &Visit, row: &IncidentRow) -> Markup {
         _ if v.approvals.iter().any(|a| a.incident == row.id) => {
             badge(Tone::Warn, "Needs approval")
         }
+        _ if row.is_harmless() => html! {},
         (Some(OutcomeStatus::Success), _) if is_open => badge(Tone::Info, "Ran, recovering"),
         (Some(status), _) => outcome_badge(status),
         (None, _) if !is_open => html! {},

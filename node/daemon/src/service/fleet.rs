@@ -55,6 +55,8 @@ impl NodeState {
                 .saturating_sub(repeated.count() as u64);
             summary.voters_responding += u64::from(voters.contains(&status.node));
             summary.incidents_open = summary.incidents_open.saturating_add(status.incidents_open);
+            summary.deviations_open =
+                (summary.deviations_open).saturating_add(status.deviations_open);
             summary.executions_running =
                 (summary.executions_running).saturating_add(status.executions_running);
             if !status.ready || !status.problems.is_empty() {

@@ -7,7 +7,7 @@ use hale_consensus::voters::planner::Policy;
 use hale_consensus::{Latency, Ledger, MAX_LATENCY};
 use hale_model::access::LocalTokenScope;
 use hale_model::ledger::ApprovalState;
-use hale_model::{Digest, Incident, IncidentState, NodeId};
+use hale_model::{Digest, Incident, IncidentState, NodeId, Urgency};
 use hale_support::now;
 use std::time::Duration;
 
@@ -175,6 +175,7 @@ impl NodeState {
             samples: latest.taken,
             dropped: latest.dropped,
             incidents_open: count_open(&incidents) as u64,
+            deviations_open: self.count_harmless(&incidents).await,
             approvals_waiting: approvals,
             executions_running: self.executions().await.unwrap_or_default().len() as u64,
             playbooks: library.all().len() as u64,
@@ -191,6 +192,18 @@ impl NodeState {
             access_warning: (self.cluster.as_ref())
                 .and_then(|_| self.consensus.read_stale(access_warning)),
         })
+    }
+
+    /// Counts the open incidents that are deviations without harm.
+    async fn count_harmless(&self, incidents: &[Incident]) -> u64 {
+        let is_minor = |i: &&Incident| i.state == IncidentState::Open && i.urgency == Urgency::None;
+        let mut count = 0;
+        for incident in incidents.iter().filter(is_minor) {
+            if let Ok((_, decisions)) = self.incident_with_decisions(&incident.id).await {
+                count += u64::from(self.row(incident, decisions.last()).is_harmless());
+            }
+        }
+        count
     }
 
     /// Hashes the states and outcomes of this host's own incidents.

@@ -31,6 +31,12 @@ const SEARCH: &[Parameter] = &[
         "Filters by outcome.",
     ),
     parameter(
+        "harmless",
+        ValueKind::Flag,
+        "Returns only the deviations without harm if true, and omits them if false. They have the \
+         urgency `none` and no plan.",
+    ),
+    parameter(
         "host",
         ValueKind::Name,
         "Queries this host now, and searches its last 1,000 incidents.",
