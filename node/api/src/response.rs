@@ -302,9 +302,11 @@ impl IncidentRow {
     }
 
     /// Returns whether it is a deviation without harm: it has no urgency, and Hale has had no plan.
+    /// The audit log cannot show that, because the urgency may have risen after the record.
     pub fn is_harmless(&self) -> bool {
         use OutcomeStatus::{Escalated, SelfResolved};
         self.urgency == hale_model::Urgency::None
+            && !self.from_audit_log
             && matches!(self.route, None | Some(Route::Escalate))
             && matches!(self.outcome, None | Some(Escalated | SelfResolved))
     }
