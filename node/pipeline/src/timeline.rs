@@ -4,6 +4,7 @@
 use hale_decision::paging::Withheld;
 use hale_model::briefing::Activity;
 use hale_model::decision::NOMINATED_GATE;
+use hale_model::deploy::Deploy;
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
 use hale_model::{
@@ -95,6 +96,13 @@ pub(super) fn withheld(incident: &Incident, reason: &Withheld, at: Timestamp) ->
 /// Returns the event for what a person did. Like [`withheld`], it has no stage of its own.
 pub(super) fn manual_fix(incident: &Incident, text: String, at: Timestamp) -> TimelineEvent {
     Subject::of(incident).event(at, Stage::Understood, text, json!({"manual_fix": true}))
+}
+
+/// Returns the event for an outage that the undo of a deploy has ended.
+pub(super) fn undone_deploy(incident: &Incident, deploy: &Deploy, at: Timestamp) -> TimelineEvent {
+    let (id, service, author) = (&deploy.id, &deploy.service, deploy.author());
+    let text = format!("ended after Hale undid the deploy {id} of {service} by {author}");
+    Subject::of(incident).event(at, Stage::Understood, text, json!({"undone_deploy": id}))
 }
 
 /// Returns the events of a decision that a maintenance window holds. The last one names the window

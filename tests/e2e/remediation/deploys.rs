@@ -150,6 +150,31 @@ fn a_release_stays_or_goes_back_and_is_recorded() {
 }
 
 #[test]
+fn an_outage_that_an_undo_ends_is_not_credited_to_a_person() {
+    let shop = Shop::start("");
+
+    // Only an outage of 15 s or more gets an account of its end.
+    let bad = format!(
+        "echo 'rate=(' >prices.sh; timeout 2 {} || true; sleep 20",
+        shop.restart
+    );
+    let undone = shop.deploy("", &bad, 5);
+
+    let stories = || {
+        let all = shop.node.get("/v1/incidents?state=all&service=shop")["incidents"].clone();
+        let ids = all.as_array().unwrap().iter();
+        let story = |one: &Value| shop.cli(&format!("why {}", one["id"].as_str().unwrap()));
+        let text = String::from_iter(ids.map(|one| story(one).stdout));
+        Vec::from_iter(text.split_whitespace()).join(" ")
+    };
+    let credit = format!("Hale undid the deploy {}", undone["id"].as_str().unwrap());
+    wait_until("the timeline names the undo", WAIT_TIMEOUT, || {
+        stories().contains(&credit)
+    });
+    assert!(!stories().contains("by hand"), "{}", stories());
+}
+
+#[test]
 fn a_pipeline_deploys_its_service_alone_and_overrides_no_setting() {
     let shop = Shop::start("auto_revert = false\n");
     let added = shop

@@ -198,6 +198,7 @@ pub fn timeline_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
         Stage::Detected => "detected",
         Stage::Understood if event.detail["withheld"] == true => "not sent",
         Stage::Understood if event.detail["manual_fix"] == true => "by hand",
+        Stage::Understood if event.detail["undone_deploy"].is_string() => "undo",
         Stage::Confident => "decided",
         Stage::Checked => "pre-check",
         Stage::Acted => "step",

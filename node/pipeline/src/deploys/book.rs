@@ -1,11 +1,11 @@
 //! Keeps the deploys across restarts, and tells the store of snapshots what they allow.
 
 use crate::{Dependencies, KnownGood};
-use hale_model::ServiceName;
 use hale_model::access::Actor;
 use hale_model::deploy::{Deploy, DeployState};
 use hale_model::map::ServiceRef;
 use hale_model::sync::lock;
+use hale_model::{ServiceName, Timestamp};
 use hale_monitor::traffic::Traffic;
 use hale_snapshots::known_good::{Announced, Bar, Store};
 use hale_storage::data_dir::write_private;
@@ -127,6 +127,22 @@ impl Book {
 
     pub(super) fn open_deploy(&self, service: &ServiceName) -> Option<Deploy> {
         lock(&self.contents).open_deploy(service).cloned()
+    }
+
+    /// Returns the deploy whose undo explains why an outage ended at a time.
+    pub(crate) fn undone_at(&self, ended_at: Timestamp) -> Option<Deploy> {
+        let explains = |deploy: &Deploy| {
+            // An undo lasts until the sensors have seen the recovery.
+            let has_lasted = match deploy.state {
+                DeployState::Undoing => true,
+                DeployState::Undone => ended_at <= deploy.at,
+                _ => false,
+            };
+            let has_run = deploy.incident.is_some();
+            has_run && has_lasted && deploy.failed_at.is_some_and(|at| at <= ended_at)
+        };
+        self.select(|entry| explains(&entry.deploy).then(|| entry.deploy.clone()))
+            .pop()
     }
 
     /// Adds a deploy, or else returns the service's open one. If the snapshot `is_current`, it has the
