@@ -39,7 +39,7 @@ impl ClusterBackend for NodeBackend {
     async fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>> {
         let mut members = self.node.members(consistency).await?;
 
-        // Whoever can read the local token can also read the members in the node's copy of the ledger.
+        // An account that can read the local token can also read the members in the ledger on disk.
         let is_local = |caller: &Caller| caller.actor.method == Method::Local;
         if !self.caller.as_ref().is_some_and(is_local) {
             members.retain(|member| self.sees(&member.host, None));

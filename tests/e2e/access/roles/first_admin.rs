@@ -148,7 +148,7 @@ fn the_only_node_of_a_cluster_can_replace_a_lost_admin_token() {
 }
 
 #[test]
-fn root_on_a_joined_host_sees_the_members_and_is_told_what_its_token_hides() {
+fn a_confined_token_lists_all_members_and_reports_that_it_hides_services() {
     let mut fleet = Fleet::new(None);
     let first = &mut fleet.members[0];
     let init = format!("init --admin ana --host host-1 --bind {} --json", first.udp);
@@ -176,7 +176,7 @@ fn root_on_a_joined_host_sees_the_members_and_is_told_what_its_token_hides() {
     );
     assert_eq!(hosts(cli(first, &scoped)), ["host-2"]);
 
-    // Once a dead host's services are in the ledger, they are listed for whoever may see them.
+    // Once a dead host's services are in the ledger, a token that covers it lists them.
     let services = format!("services --token {admin}");
     wait_until("the service is registered", WAIT_TIMEOUT, || {
         joined.freeze();
