@@ -86,7 +86,7 @@ fn is_in_signature(entry: &Entry, event: &Event) -> bool {
         || metrics_of(event).iter().any(is_listed)
 }
 
-/// Returns whether a deviation without harm is all that speaks for the first playbook. A series that
+/// Returns whether a deviation without harm is all that supports the first playbook. A series that
 /// moves, or a warning in a log, also fits a busy moment that has passed.
 pub(super) fn is_only_unusual(g: &GateInput<'_>) -> bool {
     let incident = g.incident;
