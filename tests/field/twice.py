@@ -1,5 +1,6 @@
 """The trial of `--twice`: the same fault 3 times, with a person who says "always"."""
 
+import sys
 import time
 
 from scoreboard import board
@@ -61,7 +62,9 @@ def with_hale_twice(site: Site) -> Json:
         raise RuntimeError("the client did not notice the fault")
 
     while len(stages) < len(STAGES) and stages[-1] in (ALONE, APPROVED, BY_HAND):
-        time.sleep(WARM_UP_PERIOD + (0 if stages[-1] == BY_HAND else RELAPSE_PERIOD))
+        pause = WARM_UP_PERIOD + (0 if stages[-1] == BY_HAND else RELAPSE_PERIOD)
+        print(f"{site.case.name}: {stages[-1]}; next fault in {pause} s", file=sys.stderr)
+        time.sleep(pause)
         stages.append(play_outage(site))
     return {
         "stages": stages,

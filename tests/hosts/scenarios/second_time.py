@@ -1,10 +1,15 @@
 """An outage that only the restart of a hidden dependency ends, and that returns."""
 
 import dataclasses
+import functools
 import json
+import os
+import shutil
+import subprocess
 import time
+from pathlib import Path
 
-from host import wait_for
+from host import ROOT, wait_for
 from lab import server_image
 from receivers import say
 
@@ -14,6 +19,26 @@ SET_UP = "/case/set-up-templates"
 FIX = "templates was restarted (sudo, ana)"
 # The time in which Hale confirms a recovery, and shares its fix.
 LEARNING = 40
+KIOSK = """
+[[telemetry.checks]]
+name = "page"
+service = "kiosk"
+argv = ["sh", "-c", "curl --silent --show-error --fail 127.0.0.1:8470 || exit 2"]
+"""
+
+
+@functools.cache
+def docker_image():
+    builder = ROOT / "tests/field/image-small"
+    return Path(subprocess.check_output([builder], text=True).strip())
+
+
+def install(names):
+    """Installs what these scenarios need, while the machine's network is still there."""
+    if "learned_fix_of_a_container" in names:
+        docker_image()
+    if {"learned_fix", "coincidence_is_no_fix"} & set(names):
+        server_image()
 
 
 def start(lab, web_hosts):
@@ -80,8 +105,20 @@ def lose_the_leader(lab):
     leader.wait_until("curl --silent --fail 127.0.0.1:7117/readyz")
 
 
+def upgrade(lab, binary):
+    lab.step("the nodes are upgraded one after another")
+    for host in lab.hosts:
+        host.run("rm /usr/bin/hale")
+        shutil.copy(binary, f"/proc/{host.leader}/root/usr/bin/hale")
+        host.run("systemctl restart hale")
+        host.wait_until("curl --silent --fail 127.0.0.1:7117/readyz")
+
+
 def learned_fix(lab):
     """A fix by hand on one host is offered on another, approved for good, and then runs alone."""
+    binary = lab.parts.hale
+    earlier = Path(os.environ.get("HALE_EARLIER_BIN", binary)).resolve()
+    lab.parts = dataclasses.replace(lab.parts, hale=earlier)
     start(lab, web_hosts=2)
     first, second = lab.web
     broken_at = fail_in_vain(lab, first)
@@ -107,10 +144,7 @@ def learned_fix(lab):
     await_standing(second, "active")
 
     lose_the_leader(lab)
-    lab.step("the nodes restart one after another, as in a rolling upgrade")
-    for host in lab.hosts:
-        host.run("systemctl restart hale")
-        host.wait_until("curl --silent --fail 127.0.0.1:7117/readyz")
+    upgrade(lab, binary)
     time.sleep(LEARNING)
 
     broken_at = fail(lab, first)
@@ -153,4 +187,29 @@ def coincidence_is_no_fix(lab):
     await_message(lab, broken_at, "ended by itself")
 
 
-ALL = [learned_fix, coincidence_is_no_fix]
+def learned_fix_of_a_container(lab):
+    """The restart of another container is learned, offered and approved for good."""
+    files = [f"gallery/fixtures/container_engine/{name}" for name in ["lib.sh", "runc"]]
+    host = lab.start_server("/case/set-up-kiosk", docker_image(), files)
+    lab.start_node_with_webhook()
+    host.run("cat >>/etc/hale/hale.toml; systemctl reload hale", KIOSK)
+    time.sleep(LEARNING)
+
+    broken_at = lab.step("OUTAGE: the kiosk loses its page")
+    host.run("rm /srv/pages/index.html")
+    wait_for("Hale's restart is recorded", lambda: lab.runs(host), 240)
+    host.run("docker restart --time 1 renderer")
+    await_message(lab, broken_at, "renderer was restarted")
+    time.sleep(LEARNING)
+
+    lab.step("OUTAGE: the kiosk loses its page again")
+    host.run("rm /srv/pages/index.html")
+    request = await_offer(host)
+    is_restored = host.attempt("test -e /srv/pages/index.html").returncode == 0
+    lab.insist(not is_restored, "the learned fix ran without approval")
+    say(host.name, host.run(f"hale approve {request} --always"))
+    await_standing(host, "active")
+    host.run("curl --silent --fail 127.0.0.1:8470")
+
+
+ALL = [learned_fix, coincidence_is_no_fix, learned_fix_of_a_container]
