@@ -1,12 +1,13 @@
 //! Records what ended an outage that Hale did not fix, and recalls it when the outage returns.
 
 mod stages;
+mod suspects;
 
 use super::{Context, timeline};
 use hale_consensus::ledger::RULES_WITH_STANDING;
 use hale_facts::facts::{recent_acts, snapshots};
 use hale_model::cause::Kind;
-use hale_model::change::{Change, State};
+use hale_model::change::Change;
 use hale_model::diagnosis::{Diagnosis, Verdict};
 use hale_model::history::Harm;
 use hale_model::learned::{Action, EarlierFix, Evidence, LearnedFix, Resolution, Verb};
@@ -19,6 +20,7 @@ use stages::Stages;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use suspects::Suspects;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 const MAX_NAMED_CHANGES: usize = 3;
@@ -82,6 +84,7 @@ impl Context {
         all.retain(|id, _| tracked.contains(id));
         let stages = all.entry(incident.id.clone()).or_default();
         stages.add(now(), incident.cause_kind, evidence.clone(), is_decision);
+        stages.suspects.add(&incident.changes);
         Some((service, evidence))
     }
 
@@ -97,9 +100,18 @@ impl Context {
         reading: Option<OwnedRwLockReadGuard<()>>,
     ) -> Option<()> {
         let (id, service) = (&incident.id, incident.service.as_ref()?);
-        let stages = lock(&self.learning.stages).get(id).cloned();
-        let resolution = Box::pin(self.resolution(&incident, service)).await?;
         let history = &self.deps.history;
+
+        // The undo of a deploy runs in its author's name, and is Hale's work all the same.
+        let (_, ended_at) = history.harm(id)?.span(now())?;
+        if let Some(deploy) = self.deploys.undone_at(ended_at) {
+            self.publish(timeline::undone_deploy(&incident, &deploy, now()));
+            return None;
+        }
+
+        let stages = lock(&self.learning.stages).get(id).cloned();
+        let suspects = stages.clone().unwrap_or_default().suspects;
+        let resolution = Box::pin(self.resolution(&incident, service, &suspects)).await?;
         history.change(id, |known| known.harm.resolution = Some(resolution.clone()));
         drop(reading);
 
@@ -139,16 +151,23 @@ impl Context {
     }
 
     /// Reads what has happened on the host. Returns none if that is unknown, or if Hale had a part in the end.
-    async fn resolution(&self, incident: &Incident, service: &ServiceName) -> Option<Resolution> {
+    async fn resolution(
+        &self,
+        incident: &Incident,
+        service: &ServiceName,
+        suspects: &Suspects,
+    ) -> Option<Resolution> {
         let (facts, history) = (self.known_good.facts(service), &self.deps.history);
         let harm = history.harm(&incident.id)?;
         let at = harm.span(now())?.1;
         let mut changes = Box::pin(snapshots::differences(&facts)).await.ok()?;
         let (mut acts, commands) = recent_acts::since(&facts, incident.began_at()).await.ok()?;
 
-        let mut edits = undone(incident, &changes);
+        let mut edits = suspects.removed(&changes);
         changes.retain(|change| !history.was_acting(change.at));
-        edits.extend(made_since(incident.began_at(), &changes));
+        let mut made = made_since(incident.began_at(), &changes);
+        made.retain(|edit| !edits.contains(edit));
+        edits.extend(made);
 
         let mut resolution = Resolution {
             at,
@@ -238,19 +257,4 @@ fn made_since(began_at: Timestamp, changes: &[Change]) -> Vec<String> {
     let is_edit = |change: &&Change| change.at > began_at && change.subject.starts_with('/');
     let made = changes.iter().filter(is_edit);
     made.map(|change| change.summary.clone()).collect()
-}
-
-/// Returns the earlier changes that are gone.
-fn undone(incident: &Incident, current: &[Change]) -> Vec<String> {
-    let is_undone = |old: &&Change| {
-        old.state != State::Good
-            && old.subject.starts_with('/')
-            && !current
-                .iter()
-                .any(|c| c.subject == old.subject && c.at >= old.at)
-    };
-    let undone = incident.changes.iter().filter(is_undone);
-    undone
-        .map(|old| format!("{} was changed back", old.subject))
-        .collect()
 }

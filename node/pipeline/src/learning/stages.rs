@@ -1,5 +1,6 @@
 //! The evidence of one outage over time. No I/O.
 
+use super::suspects::Suspects;
 use hale_model::Timestamp;
 use hale_model::cause::Kind;
 use hale_model::learned::Evidence;
@@ -7,9 +8,13 @@ use hale_model::learned::Evidence;
 const MAX_READINGS: usize = 32;
 const MAX_STAGES: usize = 6;
 
-/// The distinct readings of an outage, oldest first.
+/// What the measurements of an outage have shown.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Stages(Vec<Reading>);
+pub(super) struct Stages {
+    /// The distinct readings, oldest first.
+    readings: Vec<Reading>,
+    pub(super) suspects: Suspects,
+}
 
 #[derive(Debug, Clone)]
 struct Reading {
@@ -34,10 +39,14 @@ impl Stages {
         ) {
             return;
         }
-        if let Some(known) = self.0.iter_mut().find(|known| known.evidence == evidence) {
+        if let Some(known) = self
+            .readings
+            .iter_mut()
+            .find(|known| known.evidence == evidence)
+        {
             known.is_decisive |= is_decisive;
-        } else if self.0.len() < MAX_READINGS {
-            self.0.push(Reading {
+        } else if self.readings.len() < MAX_READINGS {
+            self.readings.push(Reading {
                 at,
                 evidence,
                 is_decisive,
@@ -47,7 +56,7 @@ impl Stages {
 
     /// Returns the evidence of the decisions before someone acted, and that of the last reading.
     pub(super) fn before(&self, acted_at: Timestamp) -> Vec<Evidence> {
-        let mut earlier = Vec::from_iter(self.0.iter().filter(|known| known.at < acted_at));
+        let mut earlier = Vec::from_iter(self.readings.iter().filter(|known| known.at < acted_at));
         let last = earlier.pop();
         earlier.retain(|known| known.is_decisive);
         earlier.truncate(MAX_STAGES - 1);
