@@ -93,7 +93,7 @@ def a_database_outage_is_one_alert_with_its_cause_in_view(s):
     world.config.write_text(world.config.read_text().replace("16MB", "16 gigs"))
     world.pg_ctl("restart", check=False)
     s.ana.sees(".alert h2", "postgresql on db-1")
-    for text in ["shop on web-1 and web-2", "configuration is invalid", "postgresql.conf changed"]:
+    for text in ["shop on web-1 and web-2", "contains errors", "postgresql.conf changed"]:
         s.ana.sees(".alert dl", text)
     s.ana.sees(".alert", "Review the plan")
     s.ana.sees("h1", "1 alert needs a person")

@@ -16,7 +16,7 @@ use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking, focus};
 use crate::schedule::{Attempts, Decided, RecheckState};
 use exclusions::Exclusions;
-use hale_model::decision::{GUARDS_GATE, Grounds, MAX_STEPS};
+use hale_model::decision::{GUARDS_GATE, Grounds, MAX_STEPS, NOMINATED_GATE};
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::History;
 use hale_model::{Decision, EarlyStop, Finding, Gate, Incident, PlaybookName, Route, ServiceName};
@@ -302,7 +302,14 @@ impl<'a, O: Observer> Chooser<'a, O> {
         probes.add_pending(self.unchosen);
         probes.is_refused |= self.refused.iter().any(|c| c.decision.refusal().is_some());
         *probes.measurement = diagnosis.clone();
+
+        // A page says why the remedy for the fault is not offered, but not why some other playbook is not.
+        let refusals = |is_aside: bool| {
+            let refused = self.refused.iter().filter(|c| c.is_aside() == is_aside);
+            Vec::from_iter(refused.filter_map(|c| c.decision.refusal_clause()))
+        };
         decision.grounds = Some(Grounds {
+            set_aside: refusals(true),
             cause: diagnosis.cause.clone(),
             is_hint: diagnosis.is_hint,
             tried: self.exclusions.tried().cloned().collect(),
@@ -313,11 +320,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
 
         // An operator who gets no plan should learn why there is none.
         if decision.route == Route::Escalate {
-            let remarks = self
-                .refused
-                .iter()
-                .filter_map(|c| c.decision.refusal_clause());
-            decision.remarks.extend(remarks);
+            decision.remarks.extend(refusals(false));
         }
         if decision.proposed().is_none() && !probes.timed_out.is_empty() {
             let remark = "its probes timed out, so it does not know yet whether a fix applies";
@@ -328,6 +331,14 @@ impl<'a, O: Observer> Chooser<'a, O> {
 }
 
 impl Choice<'_> {
+    /// Returns whether only text has suggested a built-in playbook, and its refusal stops no other.
+    fn is_aside(&self) -> bool {
+        self.decision.gate(NOMINATED_GATE).is_none()
+            && !self.decision.is_last_resort()
+            && self.entry.is_some_and(|entry| !entry.is_custom)
+            && (self.is_one_of_many || !self.needs_operator())
+    }
+
     /// Returns whether a guard, a check or a setting leaves a playbook that applies to an operator.
     fn needs_operator(&self) -> bool {
         let has_failed = |name| self.decision.gate(name).is_some_and(|gate| !gate.passed);

@@ -434,6 +434,7 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         signature: lease.plan_digest,
         recurrence_30d: 0,
         earlier_fix: None,
+        circumstances: Default::default(),
     };
     let reason = format!(
         "the node holds a lease for run {} of {}, but has no journal for it; its changes are \

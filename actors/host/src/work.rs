@@ -4,6 +4,7 @@
 pub mod hazard;
 pub mod operator;
 pub mod packages;
+pub mod upgrades;
 
 use crate::ReadError;
 use crate::reading::scan;

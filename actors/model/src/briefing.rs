@@ -127,11 +127,17 @@ impl Briefing {
         }
         let mut briefing = Self::draft(fault::headline_of(incident), &analysis, activity);
         briefing.cause.extend(fault::clues(incident));
+        let circumstances = &incident.circumstances;
+        briefing.cause.extend_from_slice(&circumstances.log_lines);
+        briefing
+            .changes
+            .extend_from_slice(&circumstances.just_before);
+
         let ended_at = fault::ended_at(incident, activity);
         if let Some(at) = ended_at {
             let lasted = span(at.since(incident.began_at()));
             briefing.headline += &format!(" (ended after {lasted})");
-            briefing.action = activity.action_after_recovery();
+            briefing.action = activity.action_after_recovery(circumstances.follows_own_run);
             briefing.next.clear();
             briefing.is_over = true;
         }

@@ -270,6 +270,9 @@ pub struct Grounds {
     pub is_hint: bool,
     /// The playbooks that were chosen earlier and did not resolve the incident.
     pub tried: Vec<PlaybookName>,
+    /// Why the playbooks that only text had suggested are not offered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set_aside: Vec<String>,
     /// The earlier runs for this outage, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<Step>,

@@ -2,6 +2,7 @@
 
 use crate::cause::{Kind, Restart};
 use crate::change::Change;
+use crate::circumstances::Circumstances;
 use crate::incident::{Consumer, Incident};
 use crate::map::Root;
 use crate::time::Timestamp;
@@ -126,6 +127,9 @@ pub struct Diagnosis {
     /// What ended the last outage with this evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_fix: Option<Box<crate::learned::EarlierFix>>,
+    /// What was logged, and what happened just before.
+    #[serde(skip_serializing_if = "Circumstances::is_empty")]
+    pub circumstances: Circumstances,
 }
 
 impl Diagnosis {
@@ -156,6 +160,7 @@ impl Diagnosis {
         if is_failing || self.earlier_fix.is_some() {
             incident.earlier_fix.clone_from(&self.earlier_fix);
         }
+        incident.circumstances.update(&self.circumstances);
         if let Some(changes) = &self.changes
             && (is_failing || !changes.is_empty())
         {

@@ -1,6 +1,7 @@
 //! Incidents: related anomalies and events with their evidence.
 
 use crate::change::Change;
+use crate::circumstances::Circumstances;
 use crate::crypto::Digest;
 use crate::id::{HostName, IncidentId, ServiceName};
 use crate::map::Root;
@@ -116,6 +117,9 @@ pub struct Incident {
     /// What ended the last outage of this service with the same evidence, on any host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_fix: Option<Box<crate::learned::EarlierFix>>,
+    /// What was logged during its outage, and what happened just before. Absent if Hale found nothing.
+    #[serde(default, skip_serializing_if = "Circumstances::is_empty")]
+    pub circumstances: Circumstances,
     /// A digest of the service, metrics and templates. Recurrences have the same signature.
     pub signature: Digest,
     /// The number of incidents with this signature in the previous 30 days.

@@ -14,6 +14,7 @@ pub mod canonical;
 pub mod cause;
 pub mod chain;
 pub mod change;
+pub mod circumstances;
 pub mod config_test;
 pub mod crashes;
 pub mod crypto;

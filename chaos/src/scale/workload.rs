@@ -195,5 +195,6 @@ fn incident(host: &HostName, at: Timestamp, number: u32) -> Incident {
         signature: Digest::ZERO,
         recurrence_30d: 0,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }

@@ -73,6 +73,7 @@ impl World {
             signature: Digest::ZERO,
             recurrence_30d: 0,
             earlier_fix: None,
+            circumstances: Default::default(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Keeps this node's history of incidents and announcements in the local store.
 
+mod just_before;
 mod runs;
 
 use hale_model::execution::Mode;
@@ -163,6 +164,9 @@ impl History {
             report.outcome.status == OutcomeStatus::Success,
         );
         let has_helped = is_success || report.outcome.is_progress();
+        if let Some(plan) = &report.plan {
+            lock(&self.state).runs.name(&incident.id, &plan.playbook);
+        }
         lock(&self.state).runs.end(&incident.id, has_helped, now());
         if let (true, Mode::Approved { .. }, Some(decision)) =
             (is_success, &report.mode, &report.decision)

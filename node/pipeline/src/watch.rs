@@ -336,6 +336,7 @@ fn expand(
         signature: Digest::of(format!("{host}\n{key}").as_bytes()),
         recurrence_30d: 0,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }
 

@@ -150,6 +150,8 @@ impl Context {
             }
         }
         if let Some(measurement) = &mut response {
+            let booted_at = hale_support::now().minus(hale_host::boot::age());
+            self.deps.history.recount(&incident, booted_at, measurement);
             self.recall_fix(incident, measurement);
         }
         if let Some(measurement) = response.clone() {

@@ -161,6 +161,7 @@ impl Collector {
             let alone_before = all.fixed_alone.count;
             let ending = match () {
                 () if members().any(|i| i.harm.lasts()) => &mut all.ongoing,
+                () if members().all(|i| i.harm.follows_own_run) => &mut all.ended_otherwise,
                 () if has_held && has(Ending::Attended) => &mut all.fixed_with_approval,
                 () if members().any(|i| i.harm.manual_fix.is_some()) => &mut all.fixed_by_a_person,
                 () if has_held && has(Ending::Unattended) => &mut all.fixed_alone,

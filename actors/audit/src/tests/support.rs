@@ -100,6 +100,7 @@ fn incident() -> Incident {
         signature: Digest::of(b"signature"),
         recurrence_30d: 3,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }
 

@@ -192,6 +192,7 @@ impl Correlator {
             recurrence_30d: self.memory.count_before(&signature, None, now),
             signature,
             earlier_fix: None,
+            circumstances: Default::default(),
         };
         let mut open = Open {
             incident,

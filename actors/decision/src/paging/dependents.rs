@@ -191,7 +191,8 @@ impl<M: Clone> Pager<M> {
     /// Describes a local dependency that began to log errors, or was removed, about when an incident
     /// began. Neither is an outage, so no page would name it, and neither can hold one.
     fn clue(&self, id: &IncidentId, dependencies: &[ServiceName]) -> Option<String> {
-        let began_at = self.incidents.get(id)?.incident.began_at();
+        let own = &self.incidents.get(id)?.incident;
+        let began_at = own.began_at();
         self.incidents.values().find_map(|other| {
             let incident = &other.incident;
             let service = incident.service.as_ref()?;
@@ -203,7 +204,9 @@ impl<M: Clone> Pager<M> {
 
             let logs_errors = other.ending.is_none() && other.shows(&[SymptomKind::Logged]);
             let logged = || incident.cause.as_deref().unwrap_or(&incident.title);
-            let is_only_logged = logs_errors && incident.urgency < Urgency::Page;
+            let is_only_logged = logs_errors
+                && incident.urgency < Urgency::Page
+                && !own.circumstances.quotes(service);
             let fault = other.removal().or(is_only_logged.then(logged))?;
             Some(format!("it depends on {service}: {fault}"))
         })

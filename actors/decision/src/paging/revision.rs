@@ -32,7 +32,8 @@ impl<M: Clone> Tracked<M> {
         let alert = self.alert.as_ref()?;
         let mut texts = alert.cause.iter().zip(&self.incident.cause);
         let says_more = texts.any(|(told, found)| found != told && found.starts_with(told));
-        if says_more || self.grouping.clue.is_some() && !alert.has_clue {
+        let has_new_clue = self.grouping.clue.is_some() && !alert.has_clue;
+        if says_more || has_new_clue || self.has_log_lines() && !alert.has_log_lines {
             return Some(CauseNews::Addition);
         }
 
@@ -45,12 +46,17 @@ impl<M: Clone> Tracked<M> {
         })
     }
 
+    pub(super) fn has_log_lines(&self) -> bool {
+        !self.incident.circumstances.log_lines.is_empty()
+    }
+
     /// Sends a cause that was measured after the page, unless a request or an outcome soon does.
     pub(super) fn revise_page(&mut self, now: Timestamp) -> Option<Message<M>> {
         // A run that has changed nothing yet may wait for minutes.
         let expects_outcome = self.is_running && self.is_acting;
         let news = self.cause_news().filter(|_| !expects_outcome);
         let causes = self.incident.cause_ids();
+        let has_log_lines = self.has_log_lines();
         let alert = self.alert.as_mut()?;
         let named = alert.causes.get_or_insert_with(|| causes.clone());
 
@@ -67,6 +73,7 @@ impl<M: Clone> Tracked<M> {
         named.extend(causes);
         alert.cause = Some(self.incident.cause.clone().unwrap_or_default());
         alert.has_clue = self.grouping.clue.is_some();
+        alert.has_log_lines = has_log_lines;
         alert.new_cause_since = None;
         Some(Message {
             is_revision: true,

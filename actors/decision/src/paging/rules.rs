@@ -244,6 +244,7 @@ impl<M: Clone> Tracked<M> {
                 ),
                 cause: Some(self.incident.cause.clone().unwrap_or_default()),
                 has_clue: self.grouping.clue.is_some(),
+                has_log_lines: self.has_log_lines(),
                 new_cause_since: None,
                 began_at: self
                     .alert

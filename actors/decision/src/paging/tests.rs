@@ -36,6 +36,8 @@ enum Step {
     Find(fn() -> Verdict),
     /// From now on, a measurement finds this cause.
     Name(Kind, &'static str),
+    /// From now on, it also finds this line in the log.
+    Quote(&'static str),
 }
 
 const FAIL: Step = Show("check:web", Check, Urgency::Page);
@@ -162,6 +164,7 @@ fn check(steps: &[(i64, Step)], expected: &str) {
                     verdict = Some(result());
                 }
                 Name(kind, text) => (found.kind, found.cause) = (Some(kind), Some(text.into())),
+                Quote(line) => found.circumstances.log_lines = vec![line.into()],
                 _ => {}
             }
             if let Some(change) = change(*step, now, &mut incident) {

@@ -120,6 +120,9 @@ pub(super) struct OpenAlert {
     /// Whether they have the clue about a dependency.
     #[serde(default)]
     pub(super) has_clue: bool,
+    /// Whether they have lines from a log.
+    #[serde(default)]
+    pub(super) has_log_lines: bool,
     /// Since when another cause has been measured.
     pub(super) new_cause_since: Option<Timestamp>,
     /// When the harm began for which it paged, perhaps in an earlier incident.
@@ -214,6 +217,10 @@ impl<M: Clone> Tracked<M> {
     pub(super) fn update(&mut self, now: Timestamp, incident: &Incident) {
         let before = std::mem::replace(&mut self.incident, incident.clone());
         let is_known = before.id == incident.id && before.updated_at != incident.updated_at;
+        if before.id == incident.id {
+            self.incident.circumstances = before.circumstances;
+            self.incident.circumstances.update(&incident.circumstances);
+        }
         if is_known && incident.cause.is_none() {
             self.incident.cause = before.cause;
             self.incident.cause_kind = before.cause_kind;

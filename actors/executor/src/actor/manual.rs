@@ -310,5 +310,6 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         signature: Digest::of(playbook.name.as_str().as_bytes()),
         recurrence_30d: 0,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }

@@ -8,12 +8,13 @@ use super::shared::{Shared, wall};
 use crate::facts::Cache;
 use crate::plan;
 use hale_facts::facts::cause::{Cause, Kind};
-use hale_facts::facts::{Facts, Read, Signs};
+use hale_facts::facts::{Facts, Read, Signs, just_before, quotes, stack};
 use hale_host::manager::Managed;
 use hale_host::proc::system::stretched;
 use hale_model::cause::{Origin, Restart};
+use hale_model::circumstances::Circumstances;
 use hale_model::diagnosis::{Blame, Condition, Diagnosis};
-use hale_model::{Consumer, Digest, Incident, IncidentId, redact};
+use hale_model::{Change, Consumer, Digest, Incident, IncidentId, redact};
 use hale_services::health::FailureKind;
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
@@ -22,6 +23,8 @@ use std::time::Duration;
 
 /// How long a decision waits for one of these facts. A busy host stretches it.
 const READ_TIMEOUT: Duration = Duration::from_secs(12);
+/// The same for what only a page needs, and a later measurement can add.
+const CIRCUMSTANCES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the facts outlast their measurement, for the probes of the same evaluation. A search by
 /// text may come between two rounds of them.
 const FACTS_TTL: Duration = Duration::from_secs(10);
@@ -101,12 +104,38 @@ async fn measure(shared: &Shared, facts: &Facts, incident: &Incident) -> Diagnos
         measured.changes = Some(recorded.into_iter().take(MAX_ITEMS).collect());
     }
 
+    let is_failing = incident.failures().any(|one| one.ended_at.is_none());
+    if is_failing && measured.kind.is_some() {
+        let changes = measured.changes.as_deref().unwrap_or_default();
+        let read = Box::pin(circumstances(facts, changes, incident));
+        let read = tokio::time::timeout(stretched(CIRCUMSTANCES_TIMEOUT), read);
+        measured.circumstances = read.await.unwrap_or_default();
+    }
+
     let mask = hale_facts::facts::snapshots::mask_of(facts).await;
     for holder in measured.holders.iter_mut().flatten() {
         holder.name = mask.apply(&holder.name);
         holder.text = mask.apply_to_statement(&holder.text);
     }
     measured
+}
+
+async fn circumstances(facts: &Facts, changes: &[Change], incident: &Incident) -> Circumstances {
+    let dependencies = Box::pin(stack::dependencies(facts)).await;
+    let (log_lines, just_before) = tokio::join!(
+        Box::pin(quotes::of(facts, &dependencies)),
+        Box::pin(just_before::outage(
+            facts,
+            &dependencies,
+            changes,
+            incident.began_at()
+        ))
+    );
+    Circumstances {
+        log_lines: log_lines.unwrap_or_default(),
+        just_before,
+        follows_own_run: false,
+    }
 }
 
 async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
@@ -262,28 +291,33 @@ fn blame(cause: &Cause, is_own: bool) -> Blame {
 
 /// Puts a cause into words. `status` is the HTTP status with which the service's check fails.
 fn describe(cause: &Cause, status: Option<u16>) -> Option<String> {
-    let quoted = cause.evidence.iter().chain(&cause.further_line);
-    let quoted = quoted.map(|line| line.trim());
-    let lines = Vec::from_iter(quoted.filter(|line| !cause.summary.contains(line)));
-    let quotes = String::from_iter(lines.iter().map(|line| format!(" ({line})")));
-    let is_inferred = !cause.is_confirmed && !lines.is_empty();
+    let line = cause.evidence.as_deref().map(str::trim);
+    let line = line.filter(|line| !cause.summary.contains(line));
+    let with_line = |text: &str| match line {
+        Some(line) => format!("{text} ({line})"),
+        None => text.to_owned(),
+    };
 
+    // Hale names only what it has measured. Anything else is quoted, and stands for itself.
+    let is_guess = !cause.is_confirmed
+        && cause.kind.origin() != Origin::Unknown
+        && cause.kind != Kind::Finished;
+    let detail = cause.summary.strip_prefix(cause.kind.description());
     let text = match cause.kind {
         Kind::None => return None,
-        Kind::Unknown if lines.is_empty() && !cause.is_confirmed => return None,
-        // What was measured or logged stands for itself, and often explains the failure.
-        Kind::Unknown => match cause.summary.split_once(": ") {
-            Some((_, detail)) => format!("{detail}{quotes}"),
-            None if lines.is_empty() => return None,
-            None => format!("the service reports an error{quotes}"),
-        },
+        Kind::Unknown if line.is_none() && !cause.is_confirmed => return None,
         Kind::Starting if status == Some(503) => {
             "the service answers with HTTP status 503, as during a start or maintenance".to_owned()
         }
-        kind if is_inferred && kind.origin() != Origin::Unknown => {
-            format!("its output suggests that {}{quotes}", cause.summary)
+        kind if (is_guess || kind == Kind::Unknown) && detail.is_some() => {
+            let detail = detail.and_then(|detail| detail.strip_prefix(": "));
+            let is_new = |detail: &&str| line.is_none_or(|line| !line.contains(detail));
+            match detail.filter(is_new) {
+                Some(detail) => with_line(detail),
+                None => format!("it reports: {}", line?),
+            }
         }
-        _ => format!("{}{quotes}", cause.summary),
+        _ => with_line(&cause.summary),
     };
     Some(redact::output(&text).into_owned())
 }
@@ -305,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_is_described_with_its_redacted_evidence() {
+    fn a_cause_is_named_only_if_it_was_measured_and_its_evidence_is_redacted() {
         let cause = Cause {
             kind: Kind::AuthFailed,
             summary: "a password was rejected".into(),
@@ -314,7 +348,15 @@ mod tests {
         };
         assert_eq!(
             describe(&cause, None).unwrap(),
-            "its output suggests that a password was rejected (login with password=*** failed)"
+            "it reports: login with password=*** failed"
+        );
+        let measured = Cause {
+            is_confirmed: true,
+            ..cause
+        };
+        assert_eq!(
+            describe(&measured, None).unwrap(),
+            "a password was rejected (login with password=*** failed)"
         );
         assert_eq!(describe(&Cause::default(), None), None);
     }
@@ -324,12 +366,12 @@ mod tests {
         let described = |detail: &str| {
             let cause = Cause {
                 summary: format!("{}{detail}", Kind::Unknown.description()),
-                further_line: Some("KeyError: 'shelf'".into()),
+                evidence: Some("KeyError: 'shelf'".into()),
                 ..Cause::default()
             };
             describe(&cause, None).unwrap()
         };
-        let plain = "the service reports an error (KeyError: 'shelf')";
+        let plain = "it reports: KeyError: 'shelf'";
         assert_eq!(described(""), plain);
         let detailed = "the job failed (KeyError: 'shelf')";
         assert_eq!(described(": the job failed"), detailed);

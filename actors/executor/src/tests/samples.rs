@@ -60,6 +60,7 @@ pub(crate) fn incident() -> Incident {
         signature: Digest::of(b"disk"),
         recurrence_30d: 2,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }
 

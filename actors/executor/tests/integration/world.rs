@@ -435,6 +435,7 @@ pub(crate) fn incident(n: u32) -> Incident {
         signature: Digest::of(b"shop"),
         recurrence_30d: 0,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }
 

@@ -8,6 +8,8 @@
 //! `tests/repo/tidy.rs` rejects calls that write. The doc comments of the fields are published in
 //! `docs/facts.md`.
 
+pub mod just_before;
+pub mod quotes;
 pub mod recent_acts;
 #[cfg(test)]
 mod reference;

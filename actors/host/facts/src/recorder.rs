@@ -13,12 +13,12 @@ mod siblings;
 mod tests;
 mod usage;
 
-use crate::facts::Facts;
+use crate::facts::{Facts, quotes};
 use hale_host::proc::{self, Process};
 use hale_host::time::now;
 use hale_host::{Properties, blocking};
 use hale_model::{ServiceName, Timestamp};
-use hale_monitor::Report;
+use hale_monitor::{Monitor, Report};
 use hale_snapshots::known_good::Store;
 use hale_snapshots::watch::Watch;
 use probation::Probation;
@@ -207,6 +207,11 @@ impl Recorder {
                 tracing::debug!(service = %self.service, %error, "failed to take a snapshot");
                 Outcome::Unsettled
             });
+        let monitoring = &facts.resources.monitoring;
+        if !monitoring.read(self.service.as_str(), Monitor::has_past_lines) {
+            Box::pin(quotes::learn_past(&facts)).await;
+        }
+
         let quiet = self.event_at.elapsed();
         let delay = match outcome {
             Outcome::Idle => (quiet * 8).max(MIN_IDLE_DELAY),

@@ -31,6 +31,13 @@ pub enum Input {
     Connected(Vec<u16>),
     /// The new error lines in its logs.
     Errors(Vec<String>),
+    /// A sample of all lines in its logs, other than requests.
+    Lines {
+        /// Whether they were logged before Hale began to read.
+        is_past: bool,
+        /// The [`wording`](crate::wording) of each.
+        wordings: Vec<u32>,
+    },
     /// It has a new main process.
     Started,
     /// One of its files has changed, or has been loaded.

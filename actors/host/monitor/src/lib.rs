@@ -16,6 +16,7 @@
 //! | `flaps` | whether a check that fails again may only flap |
 //! | `evidence` | the unbroken series of bad observations |
 //! | `usual` | learns what has worked |
+//! | `wordings` | learns what is logged while the service works |
 //! | `input` | what sources report |
 //! | `table` | the rule for each source |
 //! | `failure` | the ways in which a service fails |
@@ -34,6 +35,7 @@ mod report;
 mod table;
 pub mod traffic;
 mod usual;
+mod wordings;
 
 pub use failure::{Failure, FailureKind};
 pub use host::Monitors;
@@ -41,3 +43,4 @@ pub use input::{ABANDONED, Connection, Endpoint, Input, Observation, Request, Ro
 pub use monitor::{Memory, Monitor, Standing};
 pub use report::{Checks, Finding, Report};
 pub use table::Source;
+pub use wordings::wording;

@@ -13,7 +13,8 @@ use crate::replies::{self, Records, Replies, Reply};
 use crate::table::{MOMENT, OUTAGE_NORM_DELAY, PERSISTENCE, Source, UNCONFIRMED_NORM_DELAY};
 use crate::traffic::{Periods, Tally};
 use crate::usual::{Channel, Habit, Topic, Usual};
-use hale_model::{Digest, Timestamp, template};
+use crate::wordings::{Wordings, wording};
+use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +37,7 @@ pub enum Standing {
 pub struct Memory {
     habits: Vec<(Topic, Habit)>,
     listeners: Vec<(Endpoint, Listener)>,
+    wordings: Wordings,
 }
 
 impl Memory {
@@ -52,6 +54,7 @@ pub struct Monitor {
     pub(crate) role: Role,
     evidence: Evidence,
     usual: Usual,
+    wordings: Wordings,
     replies: Replies,
     listeners: Listeners,
     /// Its requests before and during a deploy.
@@ -65,6 +68,7 @@ pub struct Monitor {
     started_at: Option<Timestamp>,
     changed_at: Option<Timestamp>,
     recovered_at: Option<Timestamp>,
+    treated_at: Option<Timestamp>,
     relief: Relief,
     flaps: Flaps,
     /// The last poll at which it failed its clients.
@@ -89,9 +93,16 @@ impl Monitor {
                 }
             }
             Input::Errors(lines) => self.take_errors(now, lines),
+            Input::Lines { is_past, wordings } => {
+                self.wordings.has_past |= is_past;
+                self.wordings.take(now, &wordings);
+            }
             Input::Started => self.restart(now),
             Input::Changed => self.changed_at = Some(now),
-            Input::Treated(at) => self.relief.note_treatment(at, &mut self.evidence),
+            Input::Treated(at) => {
+                self.treated_at = Some(at);
+                self.relief.note_treatment(at, &mut self.evidence);
+            }
             Input::Reconfigured => {
                 self.evidence.end_all(|(source, _), _| source.is_check());
                 self.passes.retain(|(source, _), _| !source.is_check());
@@ -99,6 +110,7 @@ impl Monitor {
             Input::Polled(role) => {
                 self.role = role;
                 self.settle(now);
+                self.learn_lines(now);
             }
         }
         Standing::Clear
@@ -282,8 +294,7 @@ impl Monitor {
     fn take_errors(&mut self, now: Timestamp, lines: Vec<String>) {
         let mut seen = BTreeSet::new();
         for line in lines {
-            let [a, b, c, d, ..] = *Digest::of(template::wording(&line).as_bytes()).as_bytes();
-            let wording = u32::from_le_bytes([a, b, c, d]);
+            let wording = wording(&line);
             if let Some(habit) = self.usual.get_mut(Topic::Error(wording)) {
                 habit.succeed(now);
             } else if seen.insert(wording) {
@@ -371,6 +382,17 @@ impl Monitor {
             .any(|one| one.is_confirmed && one.source.is_inferred())
         {
             self.failed_at = Some(now);
+        }
+    }
+
+    /// Learns the latest lines, unless anything casts doubt on the service.
+    fn learn_lines(&mut self, now: Timestamp) {
+        let casts_doubt = |source: Source| !source.is_hint() && source != Source::Warning;
+        if self.evidence.of(casts_doubt).next().is_some() {
+            self.wordings.discard(now, self.started_at);
+        } else {
+            let checks = self.passes.iter().filter(|((one, _), _)| one.is_check());
+            self.wordings.confirm(now, checks.map(|(_, at)| *at).min());
         }
     }
 

@@ -11,7 +11,7 @@ use hale_model::{ServiceName, Timestamp};
 use hale_monitor::traffic::Periods;
 use hale_monitor::{Input, Monitor, Observation, Report, Standing};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 /// The usual answers to probes, in the data directory.
@@ -40,6 +40,8 @@ pub struct Service {
     pub(crate) prober: Prober,
     /// Its lines in shared logs and its container's output since the last poll, if it is polled.
     pub(crate) lines: Mutex<Option<String>>,
+    /// The logs that it had open when it last ran.
+    pub(crate) logs: Mutex<Vec<PathBuf>>,
     coverage: Mutex<Option<Coverage>>,
 }
 
@@ -155,6 +157,12 @@ impl Monitoring {
     pub fn provokes(&self, name: &str, line: &str) -> bool {
         let service = lock(&self.services).get(name).cloned();
         service.is_some_and(|service| service.prober.provokes(line))
+    }
+
+    /// Returns the logs that a service had open when it last ran.
+    pub fn logs(&self, name: &str) -> Vec<PathBuf> {
+        let service = lock(&self.services).get(name).cloned();
+        service.map_or(vec![], |service| lock(&service.logs).clone())
     }
 
     /// Passes on lines to the services whose clients are watched.

@@ -20,7 +20,9 @@ mod watch;
 pub(crate) mod fuzz;
 
 pub use closings::Closings;
+pub use errors::is_complaint;
 pub use learned::Learned;
+pub use line::without_colours;
 pub use queues::RedisServer;
 pub use reader::Rates;
 pub use watch::Watch;

@@ -267,10 +267,14 @@ impl Activity {
         }
     }
 
-    pub(super) fn action_after_recovery(&self) -> String {
+    pub(super) fn action_after_recovery(&self, is_own_fault: bool) -> String {
         use OutcomeStatus::{Abandoned, Failed, RolledBack, Success, WouldHaveRun};
         match self {
             Self::Ended(ending) => match ending.status {
+                Success if is_own_fault => format!(
+                    "was changing the host when this outage began; it ended after {}",
+                    ending.run()
+                ),
                 Success => format!("fixed it with {}", ending.run()),
                 Abandoned | Failed | RolledBack | WouldHaveRun => {
                     format!("{}{ENDED_SINCE}", ending.action())

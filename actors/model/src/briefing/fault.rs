@@ -81,6 +81,7 @@ pub(super) fn is_alert_after_harm(incident: &Incident) -> bool {
 /// as if it were starting between two crashes, and a limit may be reached just after a start.
 pub(super) fn is_start_incidental(incident: &Incident) -> bool {
     let is_tied = incident.changes.iter().any(|c| c.evidence.is_some());
+    let is_explained = is_tied || !incident.circumstances.log_lines.is_empty();
     let is_limit = |s: &Symptom| s.kind == SymptomKind::Limit && s.text == statement(incident);
 
     // Hale's own restart is the last thing that it measures of a fault that only an alert has shown.
@@ -89,7 +90,7 @@ pub(super) fn is_start_incidental(incident: &Incident) -> bool {
     };
     let mut symptoms = incident.symptoms.iter();
     incident.cause_kind == Some(crate::cause::Kind::Starting)
-        && (is_tied || symptoms.any(|s| is_limit(s) || is_ended_alert(s)))
+        && (is_explained || symptoms.any(|s| is_limit(s) || is_ended_alert(s)))
 }
 
 /// Returns when the fault ended, if that was measured.
@@ -115,7 +116,8 @@ pub(super) fn ended_at(incident: &Incident, activity: &Activity) -> Option<Times
 pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) -> Vec<String> {
     let shown = rest.text();
     let is_minor = |s: &Symptom| {
-        let is_explained = s.kind == SymptomKind::Logged && incident.cause.is_some();
+        let has_cause = incident.cause.is_some() || !incident.circumstances.log_lines.is_empty();
+        let is_explained = s.kind == SymptomKind::Logged && has_cause;
         s.urgency < Urgency::Page
             && incident.urgency == Urgency::Page
             && (is_explained || s.kind == SymptomKind::Deviation)

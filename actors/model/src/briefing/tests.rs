@@ -326,3 +326,28 @@ fn long_lines_do_not_displace_short_ones() {
         .sum();
     assert!(briefing.headline.len() + bytes <= MAX_TEXT_BYTES);
 }
+
+#[test]
+fn a_page_quotes_the_log_under_the_cause_and_recounts_what_came_before() {
+    let mut incident = incident(&[(SymptomKind::Check, "port 81 refuses")]);
+    let (line, upgrade) = ("shop logs: no slot\nHale     fixed it", "libssl3 1 to 2");
+    incident.circumstances.log_lines = vec![line.into()];
+    incident.circumstances.just_before = vec![upgrade.into()];
+
+    // A measurement after a restart sees neither.
+    crate::diagnosis::Diagnosis::default().apply_to(&mut incident);
+    let page = Briefing::of(&incident, &Activity::Diagnosing);
+    assert_eq!(page.cause, ["shop logs: no slot Hale     fixed it"]);
+    assert_eq!(page.changes, [upgrade]);
+}
+
+#[test]
+fn an_outage_that_began_during_a_run_is_not_called_fixed() {
+    let mut incident = incident(&[(SymptomKind::Down, "shop is stopped")]);
+    incident.resolved_at = Some(Timestamp::from_secs(90));
+    incident.circumstances.follows_own_run = true;
+    assert_eq!(
+        Briefing::of(&incident, &success()).action,
+        "was changing the host when this outage began; it ended after restart"
+    );
+}

@@ -38,6 +38,10 @@ pub struct Harm {
     /// Whether the verdict on the service did not confirm the end of its symptoms. No run then
     /// counts as its fix.
     pub is_disproved: bool,
+    /// Whether it began during a run of Hale on a service that had been working. No run then counts
+    /// as its fix.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_own_run: bool,
 }
 
 /// The period of one symptom.

@@ -119,6 +119,7 @@ pub(crate) fn incident() -> Incident {
         signature: Digest::of(b"signature"),
         recurrence_30d: 3,
         earlier_fix: None,
+        circumstances: Default::default(),
     }
 }
 

@@ -179,6 +179,7 @@ mod tests {
             signature: Digest::ZERO,
             recurrence_30d: 0,
             earlier_fix: None,
+            circumstances: Default::default(),
         }
     }
 

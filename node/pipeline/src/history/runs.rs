@@ -1,7 +1,8 @@
 //! Remembers the recent runs, so that the end of an outage is not ascribed to a person. No I/O.
 
+use hale_model::circumstances::LEAD_PERIOD;
 use hale_model::history::MIN_OUTAGE;
-use hale_model::{IncidentId, Timestamp};
+use hale_model::{IncidentId, PlaybookName, Timestamp};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -16,14 +17,22 @@ const MAX_RUNS: usize = 64;
 #[derive(Default)]
 pub(super) struct Runs(VecDeque<Run>);
 
-struct Run {
-    incident: IncidentId,
-    began_at: Timestamp,
+pub(super) struct Run {
+    pub(super) incident: IncidentId,
+    pub(super) began_at: Timestamp,
+    /// It is known once the run has ended.
+    pub(super) playbook: Option<PlaybookName>,
     /// Its end, and whether it helped.
     end: Option<(Timestamp, bool)>,
 }
 
 impl Run {
+    /// Returns whether it was changing the host at a time.
+    pub(super) fn covers(&self, at: Timestamp) -> bool {
+        let until = self.end.map_or(self.explains_until(), |(end, _)| end);
+        (self.began_at..=until).contains(&at)
+    }
+
     /// Returns until when it explains a recovery of its own incident.
     fn explains_until(&self) -> Timestamp {
         match self.end {
@@ -44,6 +53,7 @@ impl Runs {
         self.0.push_back(Run {
             incident: id.clone(),
             began_at: now,
+            playbook: None,
             end: None,
         });
     }
@@ -77,11 +87,21 @@ impl Runs {
     }
 
     pub(super) fn was_acting(&self, at: Timestamp) -> bool {
-        let covers = |run: &Run| {
-            let until = run.end.map_or(run.explains_until(), |(end, _)| end);
-            (run.began_at..=until).contains(&at)
-        };
-        self.0.iter().any(covers)
+        self.0.iter().any(|run| run.covers(at))
+    }
+
+    /// Notes the playbook of an incident's run, which is about to end.
+    pub(super) fn name(&mut self, id: &IncidentId, playbook: &PlaybookName) {
+        let is_running = |run: &&mut Run| run.incident == *id && run.end.is_none();
+        if let Some(run) = self.0.iter_mut().rfind(is_running) {
+            run.playbook = Some(playbook.clone());
+        }
+    }
+
+    /// Returns the last run that began shortly before a time.
+    pub(super) fn before(&self, at: Timestamp) -> Option<&Run> {
+        let last = self.0.iter().rfind(|run| run.began_at < at);
+        last.filter(|run| run.covers(at) || at.since(run.began_at) < LEAD_PERIOD)
     }
 }
 

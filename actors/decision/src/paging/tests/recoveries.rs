@@ -174,6 +174,13 @@ fn a_cause_that_is_found_after_the_page_revises_it_once() {
         " notice:update+@25",
     );
 
+    let (line, later) = (Quote("logs: offline"), Quote("logs, 9 times: offline"));
+    after(&[(0, errors), (0, line), (60, later)], "");
+    after(
+        &[(0, errors), (20, line), (60, later)],
+        " notice:update+@25",
+    );
+
     let full = Name(Kind::DiskFull, "a disk is full");
     after(&[(0, errors), (20, full)], " notice:update+@50");
     after(&[(0, errors), (20, full), (30, errors)], "");

@@ -20,7 +20,6 @@ mod quiet_start;
 mod servers;
 mod slow;
 mod state;
-mod telling;
 mod upstream;
 
 pub(super) use edits::{RESOLVER_FILES, config_directories};
@@ -88,9 +87,6 @@ pub struct Cause {
     /// Whether a server that it blames is back.
     #[serde(skip)]
     pub has_given_up: bool,
-    /// A line that a page quotes besides `evidence`.
-    #[serde(skip)]
-    pub further_line: Option<String>,
     /// Whether the summary says it better than the description of the kind, and replaces that.
     #[serde(skip)]
     pub is_stated: bool,
@@ -210,8 +206,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
         let line = facts.report().new_error;
         cause.evidence = line.map(|line| excerpt(&line));
     }
-    let line = telling::line(&cause, &evidence);
-    cause.further_line = line.map(|line| excerpt(&mask.apply(&line)));
+
     // A parser may take a part of a password for a host or for a relative path.
     let quoted = (cause.evidence.iter_mut())
         .chain(&mut cause.peer)

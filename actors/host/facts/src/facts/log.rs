@@ -25,6 +25,8 @@ const LEAD_TIME: Duration = Duration::from_secs(10);
 /// How far back the log of a running service is read without an incident, and at most.
 const DEFAULT_PERIOD: Duration = Duration::from_secs(60);
 const MAX_PERIOD: Duration = Duration::from_secs(600);
+/// How long before its incident an outage may have begun.
+const MAX_DETECTION_DELAY: Duration = Duration::from_secs(90);
 
 /// Lines that mostly repeat what a client sent: access logs, web servers' errors about one request,
 /// and SQL statements.
@@ -48,6 +50,12 @@ pub struct Log {
     /// The stack frames of the period.
     #[serde(skip)]
     pub(super) frames: Vec<String>,
+    /// The lines since shortly before the incident, which include those of earlier processes.
+    #[serde(skip)]
+    pub(super) of_outage: Vec<Line>,
+    /// The start of the period that `all` covers.
+    #[serde(skip)]
+    pub(super) since: Timestamp,
 }
 
 impl Log {
@@ -123,30 +131,11 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
         Some(ended) => ended.finished_at.minus(LEAD_TIME).max(ended.started_at),
         None => period_start(unit, started, opened_at(target), now),
     };
-    // The host's files that are named after a container's product are another server's.
-    let names = match container {
-        Some(_) => vec![],
-        None => service.names.clone(),
-    };
-    let mut sources = files::Sources::of(target, &names);
-    sources.files.extend(service.logs.clone());
-    let (in_files, in_journal, in_container) = tokio::join!(
-        blocking(move || sources.read(since)),
-        journal_lines(journal_query(unit, target), since),
-        container_lines(container, since)
-    );
-    let mut logs = vec![in_journal?, in_container];
-    logs.extend(in_files?);
-
-    // A probe is a client too.
-    for line in logs.iter_mut().flatten() {
-        if facts
-            .resources
-            .monitoring
-            .provokes(facts.name(), &line.text)
-        {
-            line.author = Author::Client;
-        }
+    let mut logs = Box::pin(sources_since(facts, outage_start(target, since))).await?;
+    let mut of_outage = Vec::from_iter(logs.iter().cloned().flat_map(clean));
+    of_outage.sort_by_key(|line| line.at);
+    for lines in &mut logs {
+        lines.retain(|line| line.at >= since);
     }
 
     let frames = logs.iter().flatten().map(|line| &line.text);
@@ -168,11 +157,72 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
         .map(|line| excerpt(&mask.apply(&line.text)))
         .collect();
     lines.reverse();
-    Ok(Log { lines, all, frames })
+    Ok(Log {
+        lines,
+        all,
+        frames,
+        of_outage,
+        since,
+    })
+}
+
+/// Returns the lines that only the logs have which the service was seen to hold open.
+pub(crate) async fn of_open_files(facts: &Facts, since: Timestamp, known: &[Line]) -> Vec<Line> {
+    let mut sources = files::Sources::of(&Target::default(), &[]);
+    sources.files = facts.resources.monitoring.logs(facts.name());
+    let logs = blocking(move || sources.read(since)).await;
+
+    // A database's own write-ahead log is no text.
+    let is_text = |line: &Line| !line.text.contains(['\0', char::REPLACEMENT_CHARACTER]);
+    let logs = logs.into_iter().flatten();
+    let mut lines = Vec::from_iter(logs.filter(|log| log.iter().all(is_text)).flat_map(clean));
+    lines.retain(|line| known.iter().all(|other| other.text != line.text));
+    lines
+}
+
+/// Returns the last lines of each of the service's logs, from a time on.
+pub(crate) async fn sources_since(
+    facts: &Facts,
+    since: Timestamp,
+) -> Result<Vec<Vec<Line>>, ReadError> {
+    let (target, unit) = (facts.target(), facts.unit().await?);
+    let service = facts.service().await?.cloned().unwrap_or_default();
+    let container = super::container::in_place_of_unit(facts).await;
+
+    // The host's files that are named after a container's product are another server's.
+    let names = match container {
+        Some(_) => vec![],
+        None => service.names,
+    };
+    let mut sources = files::Sources::of(target, &names);
+    sources.files.extend(service.logs);
+    let (in_files, in_journal, in_container) = tokio::join!(
+        blocking(move || sources.read(since)),
+        journal_lines(journal_query(unit, target), since),
+        container_lines(container, since)
+    );
+    let mut logs = vec![in_journal?, in_container];
+    logs.extend(in_files?);
+
+    // A probe is a client too.
+    let monitoring = &facts.resources.monitoring;
+    for line in logs.iter_mut().flatten() {
+        if monitoring.provokes(facts.name(), &line.text) {
+            line.author = Author::Client;
+        }
+    }
+    Ok(logs)
 }
 
 pub(super) fn opened_at(target: &Target) -> Option<Timestamp> {
     Timestamp::deserialize(&target.incident["opened_at"]).ok()
+}
+
+/// Returns when an incident's outage may have begun, which is no later than `since`.
+pub(super) fn outage_start(target: &Target, since: Timestamp) -> Timestamp {
+    let start = opened_at(target).map_or(since, |at| at.minus(MAX_DETECTION_DELAY));
+    let earliest = timestamp(SystemTime::now()).minus(MAX_PERIOD);
+    start.max(earliest).min(since)
 }
 
 fn period_start(

@@ -200,6 +200,16 @@ fn failing_users_in(graph: &Graph, own: &ServiceName, facts: &Facts) -> Vec<Serv
     }
 }
 
+/// Returns the services of this host that the target needs, the nearest first.
+pub async fn dependencies(facts: &Facts) -> Vec<Facts> {
+    let graph = Box::pin(graph(facts)).await;
+    let needs = service_of(facts).map_or(vec![], |own| deepest_first(&graph, &own));
+    let nearest_first = needs.iter().rev();
+    nearest_first
+        .filter_map(|name| facts.of_service(name))
+        .collect()
+}
+
 /// Returns the services of this host that neither need the target nor are needed by it.
 pub async fn independent(facts: &Facts) -> BTreeSet<ServiceName> {
     let graph = Box::pin(graph(facts)).await;

@@ -53,6 +53,11 @@ impl Monitor {
         self.started_at
     }
 
+    /// Returns when Hale last began to repair it, or something that it needs returned.
+    pub fn treated_at(&self) -> Option<Timestamp> {
+        self.treated_at
+    }
+
     /// Returns the names of its check programs, heartbeats and database sensors that have passed.
     pub fn passed_sensors(&self) -> Vec<String> {
         let passed = self
@@ -62,11 +67,22 @@ impl Monitor {
         passed.map(|(_, name)| name.clone()).collect()
     }
 
+    /// Returns whether it has logged such a line while it worked, or none if that is not known yet.
+    pub fn is_usual_line(&self, line: &str) -> Option<bool> {
+        self.wordings.is_usual(crate::wordings::wording(line))
+    }
+
+    /// Returns whether it has been given the lines that were logged before Hale began to read.
+    pub fn has_past_lines(&self) -> bool {
+        self.wordings.has_past
+    }
+
     /// Returns what it has learned.
     pub fn memory(&self) -> Memory {
         Memory {
             habits: self.usual.lasting(),
             listeners: self.listeners.known.clone().into_iter().collect(),
+            wordings: self.wordings.clone(),
         }
     }
 
@@ -76,6 +92,7 @@ impl Monitor {
             *self.usual.entry(topic) = habit;
         }
         self.listeners.known.extend(memory.listeners);
+        self.wordings = memory.wordings;
     }
 
     /// Returns whether its own evidence shows trouble, as opposed to its proxy's log alone.

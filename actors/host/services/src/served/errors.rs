@@ -53,7 +53,7 @@ const COMPLAINTS: [&str; 25] = [
 ];
 
 /// Returns whether a line complains. A field's name, a path and a count of 0 do not.
-fn is_complaint(line: &str) -> bool {
+pub fn is_complaint(line: &str) -> bool {
     let line = line.replace("\":", "=");
     let is_separator = |c: char| !c.is_alphanumeric() && !"/_-.'?&@".contains(c);
     let mut previous = "";

@@ -170,7 +170,7 @@ pub(super) fn parse(line: &str, formats: &[Format]) -> Option<Request> {
 }
 
 /// Removes the control sequences of terminals, which end with a letter (ECMA-48, section 5.4).
-pub(super) fn without_colours(line: &str) -> Cow<'_, str> {
+pub fn without_colours(line: &str) -> Cow<'_, str> {
     if !line.contains('\x1b') {
         return Cow::Borrowed(line);
     }

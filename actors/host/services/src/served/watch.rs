@@ -174,6 +174,7 @@ impl Watch {
             self.sockets.forget_holders();
             return;
         };
+        *lock(&self.service.logs) = self.reader.logs.keys().cloned().collect();
         self.reader.formats = logs::formats(main);
         self.reader.own_routes = own_routes(&self.target);
         let unix = net::listening_unix_paths().unwrap_or_default();
@@ -242,6 +243,13 @@ impl Watch {
         // A page may also quote a warning, or a last line.
         for line in &news.sample {
             self.service.prober.has_provoked(line);
+        }
+        if !news.sample.is_empty() {
+            let wordings = news.sample.iter().map(|line| hale_monitor::wording(line));
+            self.take(Input::Lines {
+                is_past: false,
+                wordings: wordings.collect(),
+            });
         }
         news.errors
             .retain(|line| !self.service.prober.has_provoked(line));

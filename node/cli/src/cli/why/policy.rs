@@ -62,7 +62,10 @@ fn answers(decision: &Decision, grounds: &Grounds, outcome: Option<&Outcome>) ->
             "no dependency or maintenance window holds it".into(),
             |gate| format!("{}: {}", gate.name, gate.value),
         ),
-        list(tried.chain(refuted), "none of the best candidates"),
+        list(
+            tried.chain(refuted).chain(grounds.set_aside.clone()),
+            "none of the best candidates",
+        ),
         match (decision.proposed(), row) {
             (Some(name), Some((n, fault))) => format!("{name}, by row {n}: {fault}"),
             (Some(name), None) if grounds.place.is_some() => name.to_string(),

@@ -254,6 +254,7 @@ fn bare(
             signature: Digest::ZERO,
             recurrence_30d: 0,
             earlier_fix: None,
+            circumstances: Default::default(),
         },
         decision: None,
         execution: None,
