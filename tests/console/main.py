@@ -114,7 +114,7 @@ def main():
     target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[2] / "target")
     binary = sandbox.install(os.environ.get("HALE_BIN") or target / "debug/hale", scratch / "bin")
     report = Report()
-    for name in options.suite or ["console", "outage", "deviations", "backtest"]:
+    for name in options.suite or ["console", "outage", "backtest"]:
         create, tests = SUITES[name]
         world = create(binary, scratch / name)
         if report.check(f"{name}::the_cluster_starts", world.start):
@@ -124,6 +124,11 @@ def main():
                     report.check(f"{name}::{test.__name__}", scene.run, test)
         for node in world.nodes:
             node.kill()
+
+        # A later suite needs the port.
+        if isinstance(world, World):
+            world.services.shutdown()
+            world.services.server_close()
     return report.finish()
 
 

@@ -79,12 +79,21 @@ impl Context {
             });
         }
 
+        // Of a change that no snapshot holds, Hale cannot tell later whether it is still in place.
+        let held = self.known_good.store.changes(service, Timestamp::default());
+        let mut changes = incident.changes.clone();
+        changes.retain(|one| {
+            held.changes
+                .iter()
+                .any(|known| known.subject == one.subject)
+        });
+
         let tracked = self.paging.select(|known| Some(known.id.clone()));
         let mut all = lock(&self.learning.stages);
         all.retain(|id, _| tracked.contains(id));
         let stages = all.entry(incident.id.clone()).or_default();
         stages.add(now(), incident.cause_kind, evidence.clone(), is_decision);
-        stages.suspects.add(&incident.changes);
+        stages.suspects.add(&changes);
         Some((service, evidence))
     }
 
@@ -103,8 +112,10 @@ impl Context {
         let history = &self.deps.history;
 
         // The undo of a deploy runs in its author's name, and is Hale's work all the same.
-        let (_, ended_at) = history.harm(id)?.span(now())?;
-        if let Some(deploy) = self.deploys.undone_at(ended_at) {
+        let harm = history.harm(id)?;
+        let undone = self.deploys.undone_at(harm.span(now())?.1);
+        let is_dependent = harm.root.is_some() || incident.root.is_some();
+        if let Some(deploy) = undone.filter(|one| one.service == *service || is_dependent) {
             self.publish(timeline::undone_deploy(&incident, &deploy, now()));
             return None;
         }

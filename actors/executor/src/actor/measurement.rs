@@ -215,9 +215,11 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
         blame: cause
             .map(|cause| blame(cause, is_tied || is_paused || starves_itself))
             .unwrap_or_default(),
-        condition: match unit.is_some_and(|unit| unit.left_stopped_by.is_some()) {
-            true => Condition::Unblocked,
-            false => cause.map(condition).unwrap_or_default(),
+        condition: match (unit, cause.map(condition).unwrap_or_default()) {
+            (Some(unit), _) if unit.left_stopped_by.is_some() => Condition::Unblocked,
+            // That a job runs does not show that it works, so its errors must reach a person.
+            (Some(unit), Condition::Working) if unit.is_job => Condition::Unknown,
+            (_, condition) => condition,
         },
         kind,
         is_hint: cause.is_some_and(|cause| !cause.is_confirmed),
@@ -342,7 +344,7 @@ mod tests {
     fn a_cause_is_named_only_if_it_was_measured_and_its_evidence_is_redacted() {
         let cause = Cause {
             kind: Kind::AuthFailed,
-            summary: "a password was rejected".into(),
+            summary: Kind::AuthFailed.description().into(),
             evidence: Some("login with password=hunter2 failed".into()),
             ..Cause::default()
         };
@@ -356,7 +358,7 @@ mod tests {
         };
         assert_eq!(
             describe(&measured, None).unwrap(),
-            "a password was rejected (login with password=*** failed)"
+            "a password, certificate or license was rejected (login with password=*** failed)"
         );
         assert_eq!(describe(&Cause::default(), None), None);
     }

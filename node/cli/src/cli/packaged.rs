@@ -7,6 +7,7 @@ use hale_config::Config;
 use std::path::{Path, PathBuf};
 
 pub(super) const UNIT: &str = "hale.service";
+const ENVIRONMENT_FILE: &str = "/etc/hale/hale.env";
 const DEFAULT_DATA_DIR: &str = "/var/lib/hale";
 
 pub(super) fn is_installed() -> bool {
@@ -18,8 +19,16 @@ pub(super) fn data_dir() -> Option<PathBuf> {
     is_installed().then(|| {
         let config = Config::read(Path::new(DEFAULT_FILE)).ok();
         let configured = config.and_then(|config| config.node.data_dir);
-        configured.unwrap_or_else(|| DEFAULT_DATA_DIR.into())
+        let environment = std::fs::read_to_string(ENVIRONMENT_FILE).unwrap_or_default();
+        (data_dir_in(&environment).or(configured)).unwrap_or_else(|| DEFAULT_DATA_DIR.into())
     })
+}
+
+/// Returns the directory that an environment file sets. The last assignment counts (systemd.exec(5)).
+fn data_dir_in(environment: &str) -> Option<PathBuf> {
+    let mut lines = environment.lines().rev().map(str::trim);
+    let value = lines.find_map(|line| line.strip_prefix("HALE_DATA_DIR="))?;
+    Some(value.trim_matches(['"', '\'']).into())
 }
 
 /// Returns the unit's configuration file, if a command acts on the unit's node.
@@ -59,5 +68,17 @@ pub(super) fn restart_command() -> &'static str {
     match is_installed() {
         true => "sudo systemctl start hale",
         false => "hale node",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_assignment_in_the_environment_file_names_the_data_directory() {
+        let file = "HALE_DATA_DIR=/old\nHALE_DATA_DIR=\"/srv/hale\"\n#HALE_DATA_DIR=/unused\n";
+        assert_eq!(data_dir_in(file), Some("/srv/hale".into()));
+        assert_eq!(data_dir_in("HALE_LOG=debug\n"), None);
     }
 }

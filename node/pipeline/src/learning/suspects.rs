@@ -11,11 +11,12 @@ pub(super) struct Suspects(Vec<Change>);
 
 impl Suspects {
     pub(super) fn add(&mut self, measured: &[Change]) {
-        // Listeners and roles come and go with a restart.
+        // Listeners, roles and temporary directories come and go with a restart.
         let is_suspect = |change: &&Change| {
             change.state != State::Good
                 && change.rejected_at.is_none()
                 && !matches!(change.part, Part::Network | Part::Role)
+                && (change.part != Part::Directory || change.evidence.is_some())
         };
         for change in measured.iter().filter(is_suspect) {
             self.0.retain(|known| known.subject != change.subject);

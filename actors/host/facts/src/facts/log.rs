@@ -33,6 +33,8 @@ const MAX_DETECTION_DELAY: Duration = Duration::from_secs(90);
 static CLIENT_TEXT: Pattern = Pattern::new(
     r#"HTTP/[0-9.]+\\?" +\d{3}|HTTP/[0-9.]+\\?"$|user.?agent|refer+er\b|, client: |\[client |\b(STATEMENT|QUERY):  "#,
 );
+/// The paths of logs that record what clients send, such as their statements.
+static RECORD_OF_CLIENTS: Pattern = Pattern::new("access|slow|query|queries|general|audit|request");
 static REQUEST_TARGET: Pattern = Pattern::new(r"\b((?-i)GET|HEAD|POST|PUT|PATCH|DELETE) +/\S*");
 static STACK_FRAME: Pattern = Pattern::new(r#"^\s+(at |File "|from |\.\.\. |[\^~]+\s*$)"#);
 
@@ -170,6 +172,9 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
 pub(crate) async fn of_open_files(facts: &Facts, since: Timestamp, known: &[Line]) -> Vec<Line> {
     let mut sources = files::Sources::of(&Target::default(), &[]);
     sources.files = facts.resources.monitoring.logs(facts.name());
+    sources
+        .files
+        .retain(|file| !RECORD_OF_CLIENTS.matches(&file.to_string_lossy()));
     let logs = blocking(move || sources.read(since)).await;
 
     // A database's own write-ahead log is no text.

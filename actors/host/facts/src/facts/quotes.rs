@@ -34,7 +34,7 @@ pub async fn of(facts: &Facts, dependencies: &[Facts]) -> Result<Vec<String>, Re
     own.retain(|quote| Some(wording(&quote.text)) != quoted);
 
     // A dependency's complaint says more than the further lines of its client.
-    let mut others = vec![];
+    let (mut others, mask) = (vec![], snapshots::mask_of(facts).await);
     for dependency in dependencies.iter().take(MAX_DEPENDENCIES) {
         let dependency = facts.about(Target {
             settings: dependency.target().settings.clone(),
@@ -42,6 +42,11 @@ pub async fn of(facts: &Facts, dependencies: &[Facts]) -> Result<Vec<String>, Re
         });
         let mut found = Box::pin(select(&dependency)).await.unwrap_or_default();
         found.retain(|quote| quote.is_complaint);
+
+        // A server's error often repeats what its client has sent.
+        for quote in &mut found {
+            quote.text = mask.apply(&quote.text);
+        }
         others.extend(describe(&dependency, &found).await);
     }
     others.truncate(room - usize::from(own.iter().any(|quote| quote.is_complaint)));
