@@ -126,9 +126,9 @@ def main():
             node.kill()
 
         # A later suite needs the port.
-        if isinstance(world, World):
-            world.services.shutdown()
-            world.services.server_close()
+        if server := getattr(world, "services", None):
+            server.shutdown()
+            server.server_close()
     return report.finish()
 
 
