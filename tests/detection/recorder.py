@@ -152,11 +152,15 @@ class Recorder:
         alarms = [(at, row) for at, row in self.alarms.values() if owns(row)]
         found = outages(since_last_success(checks, fault))
         header = {"case": case} | score(found, fault, [at for at, _ in alarms])
-        header["binary"] = describe(self.binary)
-
-        print(json.dumps(header), f"and {len(lines)} observations", file=sys.stderr)
+        self.write(header, lines)
         for at, row in alarms:
             print(f"  {milliseconds(at)} {row['service']}: {row['title']}", file=sys.stderr)
+
+    def write(self, header: Json, lines: list[str]) -> None:
+        """Writes the recording of the header's case."""
+        case, header = header["case"], header | {"binary": describe(self.binary)}
+        print(json.dumps(header), f"and {len(lines)} observations", file=sys.stderr)
+
         # This is still a result: a node observes nothing if it has discovered no service.
         if not lines:
             print(f"  {case} has no observation; does this binary record?", file=sys.stderr)

@@ -1,9 +1,11 @@
 """The trials of a case: with a node, with blind restarts and the engineer's fix, or to record."""
 
+import json
 import os
 import sys
 import time
 import tomllib
+from collections.abc import Sequence
 from pathlib import Path
 
 from detection import recorder
@@ -23,13 +25,13 @@ def recovery_timeout() -> float:
     return RECOVERY_TIMEOUT * (2 if os.getloadavg()[0] > 12 else 1)
 
 
-def config_with_check(case: Case) -> str:
+def config_with_check(case: Case, argv: Sequence[str] = ("/case/check",)) -> str:
     """Returns the configuration of a team that has given Hale its client's check."""
     return f"""{CONFIG}
 [[telemetry.checks]]
 name = "client"
 service = "{case.service()}"
-argv = ["/case/check"]
+argv = {json.dumps(argv)}
 timeout = "{CHECK_TIMEOUT}s"
 """
 
