@@ -126,7 +126,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_STANDING;
+pub const RULES: u32 = RULES_WITH_ONE_PAGE;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -178,6 +178,8 @@ const RULES_WITH_CONSENT: u32 = 23;
 const RULES_WITH_SHARED_FAULTS: u32 = 24;
 /// Adds standing approvals and learned fixes.
 pub const RULES_WITH_STANDING: u32 = 25;
+/// A further host or dependent updates a recent page, also one that is acknowledged.
+pub const RULES_WITH_ONE_PAGE: u32 = 26;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {

@@ -16,8 +16,7 @@ use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::Approval;
 use hale_model::notify::{AlertRoot, Detail, News, Notice, NoticeKind};
 use hale_model::sync::lock;
-use hale_model::{Incident, IncidentId, OutcomeStatus, ServiceName, Timestamp, Urgency};
-use hale_playbooks::language::Impact;
+use hale_model::{Incident, IncidentId, ServiceName, Timestamp, Urgency};
 use hale_storage::data_dir::write_private;
 use hale_support::now;
 use std::collections::BTreeSet;
@@ -195,21 +194,6 @@ impl Context {
             })
     }
 
-    /// Returns whether a message would page again only because a routine fix has not helped. No
-    /// operator chose that run, and it leaves nothing half done.
-    fn is_useless_fix(&self, message: &Message<Activity>) -> bool {
-        let Some(Activity::Ended(run)) = &message.content else {
-            return false;
-        };
-        let library = self.deps.library.snapshot();
-        let name = run.playbook.as_ref().and_then(|name| name.parse().ok());
-        let playbook = name.and_then(|name| library.get(&name));
-        message.news.is_only_failure
-            && run.by.is_none()
-            && run.status != OutcomeStatus::Abandoned
-            && playbook.is_some_and(|playbook| playbook.impact == Impact::Routine)
-    }
-
     async fn send_due(self: &Arc<Self>) {
         let (paging, config) = (&self.paging, self.deps.config.current());
         let has_quorum = self.deps.consensus.metrics().leader.is_some();
@@ -262,7 +246,7 @@ impl Context {
                     };
                     let incident = message.incident.clone();
                     message.news.replicas = self.replicas(&incident);
-                    let is_useless_fix = self.is_useless_fix(&message);
+                    let is_useless_fix = is_useless_fix(&message);
                     let mut notice = notice(*message, approval.as_ref(), has_quorum, now());
                     if is_useless_fix && self.notifier.held_by(&notice).is_none() {
                         notice.detail.harm = Detail::REVISION.into();
@@ -306,6 +290,12 @@ pub(super) fn settings(notify: &NotifyConfig, every_anomaly: bool) -> Settings {
         every_anomaly,
         recovery_period: None,
     }
+}
+
+/// Returns whether a message would page again only because a run that no person approved has not helped.
+fn is_useless_fix(message: &Message<Activity>) -> bool {
+    let is_unattended = matches!(&message.content, Some(Activity::Ended(run)) if run.by.is_none());
+    is_unattended && message.news.is_only_failure
 }
 
 /// Puts a message of the policy into words.

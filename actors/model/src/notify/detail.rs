@@ -73,6 +73,10 @@ pub struct News {
     /// Whether a failed run is its only reason to page again. It needs ledger rules 19.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_only_failure: bool,
+    /// Whether it only updates a recent page if it is a further host or dependent of that outage, also
+    /// after an acknowledgment. It needs ledger rules 26.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub joins_recent_page: bool,
 }
 
 /// The state of a notice on its way to a receiver.

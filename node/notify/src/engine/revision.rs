@@ -20,9 +20,7 @@ pub(super) fn of(mut notice: Notice, outbox: &Outbox) -> Notice {
 
 fn update(notice: &Notice, outbox: &Outbox) -> Option<Notice> {
     let alert = outbox.alert_of(notice.incident.as_ref()?)?;
-    // A person who has acknowledged the page may rely on the run, and must be woken if it fails.
-    let is_relied_on = notice.detail.is_worse && alert.acknowledged.is_some();
-    if is_relied_on || alert.detail.woken.is_empty() {
+    if alert.detail.woken.is_empty() {
         return None;
     }
 
@@ -115,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_useless_restart_pages_again_only_if_the_page_was_acknowledged() {
+    fn a_useless_restart_wakes_no_one_again_even_after_an_acknowledgment() {
         for is_acknowledged in [false, true] {
             let mut paged = Outbox::default();
             let pager = ["pagerduty.oncall"];
@@ -133,7 +131,8 @@ mod tests {
             failure.detail.is_worse = true;
             let sent = revise(&mut outbox, failure);
             assert_eq!(sent.len(), 1);
-            assert_eq!(sent[0].notice.detail.is_worse, is_acknowledged);
+            let detail = &sent[0].notice.detail;
+            assert!(!detail.is_worse && detail.delivery.pager_keys.is_empty());
         }
     }
 }

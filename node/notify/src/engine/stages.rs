@@ -2,7 +2,7 @@
 
 use super::{Cluster, Engine};
 use hale_consensus::Ledger;
-use hale_consensus::ledger::{RULES_WITH_FAILURES, RULES_WITH_NEWS};
+use hale_consensus::ledger::{RULES_WITH_FAILURES, RULES_WITH_NEWS, RULES_WITH_ONE_PAGE};
 use hale_model::Urgency;
 use hale_model::notify::{Notice, NoticeKind, Receiver, Stage};
 use std::collections::BTreeSet;
@@ -42,10 +42,12 @@ impl<C: Cluster> Engine<C> {
         notice.detail.urgency = notice.urgency();
         notice.detail.delivery.every_anomaly = self.every_anomaly();
         notice.detail.news.take_if(|_| !self.has_news());
-        if let Some(news) = &mut notice.detail.news
-            && self.cluster.read(Ledger::rules) < RULES_WITH_FAILURES
-        {
-            (news.failure, news.is_only_failure) = (None, false);
+        if let Some(news) = &mut notice.detail.news {
+            let rules = self.cluster.read(Ledger::rules);
+            news.joins_recent_page = rules >= RULES_WITH_ONE_PAGE;
+            if rules < RULES_WITH_FAILURES {
+                (news.failure, news.is_only_failure) = (None, false);
+            }
         }
         if notice.kind != NoticeKind::Recovered {
             let mut receivers = BTreeSet::from_iter(settings.route(&notice));

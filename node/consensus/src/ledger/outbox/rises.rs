@@ -2,7 +2,7 @@
 //! report it. Notices without a detail change nothing here.
 
 use super::grouping::is_within_window;
-use super::{MAX_RISES, MAX_SENT, members};
+use super::{GROUP_WINDOW, MAX_RISES, MAX_SENT, members};
 use hale_model::notify::{Alert, AlertHost, Notice, NoticeKind, Receiver, Rise};
 use hale_model::{Digest, Timestamp, Urgency};
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// The length of a rise's ID.
 pub(super) const ID_BYTES: usize = 8;
-/// A dependent that fails this long after its cause is more harm.
+/// Before ledger rules 26, a dependent that fails this long after its cause is more harm.
 const LATE_DEPENDENT_DELAY: Duration = Duration::from_secs(300);
 /// The same once the alert is acknowledged.
 const ACKNOWLEDGED_DEPENDENT_DELAY: Duration = Duration::from_secs(90);
@@ -62,10 +62,15 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
             Some("relapse")
         }
         None if is_first || notice.detail.delivery.every_anomaly => None,
-        None if !is_recent || alert.acknowledged.is_some() => Some("spread"),
+        None if !is_recent => Some("spread"),
+        None if alert.acknowledged.is_some() && !joins_recent_page(notice) => Some("spread"),
         None => super::news::harm(alert, notice),
         Some(_) => None,
     }
+}
+
+fn joins_recent_page(notice: &Notice) -> bool {
+    notice.detail.news.iter().any(|news| news.joins_recent_page)
 }
 
 /// Returns whether a dependent's first page comes too late to be part of the known outage.
@@ -73,6 +78,7 @@ fn is_late(alert: &Alert, notice: &Notice) -> bool {
     let member = members::open(alert, notice);
     let joined_at = member.map_or(notice.at, |member| member.joined_at);
     let delay = match alert.acknowledged.as_ref().filter(|ack| ack.at < joined_at) {
+        _ if joins_recent_page(notice) => GROUP_WINDOW,
         Some(_) => ACKNOWLEDGED_DEPENDENT_DELAY,
         None => LATE_DEPENDENT_DELAY,
     };

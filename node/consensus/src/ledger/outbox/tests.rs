@@ -4,7 +4,7 @@ mod dependents;
 mod urgency;
 
 use super::*;
-use hale_model::notify::{Acknowledgment, NoticeKind, Silence};
+use hale_model::notify::{Acknowledgment, News, NoticeKind, Silence};
 use hale_model::{
     ApprovalId, Digest, HostName, IncidentId, OutcomeStatus, ServiceName, Severity, Timestamp,
 };
@@ -53,6 +53,27 @@ pub(crate) fn silence(until: i64) -> Silence {
         reason: "migration".into(),
         started_at: at(0),
         until: at(until),
+    }
+}
+
+/// Returns the news that a node of this release adds to a page.
+fn recent_news(cause: &str) -> News {
+    News {
+        causes: [hale_model::Digest::of(cause.as_bytes()).short()].into(),
+        joins_recent_page: true,
+        ..News::default()
+    }
+}
+
+fn acknowledge(outbox: &mut Outbox, second: i64) {
+    let alert = outbox.alerts().next().unwrap().clone();
+    let by = Acknowledgment {
+        by: "ada".into(),
+        at: at(second),
+    };
+    outbox.acknowledge(alert, by, String::new());
+    for receiver in [PAGER, CHAT] {
+        deliver(outbox, receiver);
     }
 }
 

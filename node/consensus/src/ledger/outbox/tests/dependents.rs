@@ -163,3 +163,19 @@ fn a_dead_host_does_not_hide_the_dependents_of_one_that_dies_later() {
         );
     }
 }
+
+#[test]
+fn a_dependent_updates_a_recent_page_and_pages_only_after_the_window() {
+    let received = |second, to| {
+        let mut outbox = Outbox::default();
+        sent(&mut outbox, to, [cause(ESCALATED, 0)]);
+        acknowledge(&mut outbox, 30);
+
+        let mut late = dependent(1, second);
+        late.detail.news = Some(recent_news(""));
+        sent(&mut outbox, to, [late])
+    };
+    assert_eq!(received(800, PAGER), [""; 0]);
+    assert_eq!(received(800, CHAT), ["escalated: shop on host-1 fails"]);
+    assert_eq!(received(1000, PAGER), ["page: db is stopped"]);
+}

@@ -1,7 +1,6 @@
 //! Notices with an urgency.
 
 use super::*;
-use hale_model::notify::News;
 use hale_model::wire;
 
 fn page(host: u32, second: i64) -> Notice {
@@ -211,4 +210,27 @@ fn a_warning_on_another_host_neither_keeps_a_page_open_nor_absorbs_the_next() {
     assert!(matches!(open[..], [alert] if alert.urgency() == Urgency::Notice));
     assert_eq!(keys(&mut outbox, minor(NoticeKind::Recovered, 2, 60)), None);
     assert!(outbox.alerts().all(|alert| !alert.is_open()));
+}
+
+#[test]
+fn a_further_host_wakes_after_an_acknowledgment_only_with_news_or_after_the_window() {
+    let messages = |second, news: News| {
+        let (mut outbox, mut first, mut further) = (Outbox::default(), page(0, 0), page(1, second));
+        (first.detail.news, further.detail.news) = (Some(recent_news("a")), Some(news));
+        keys(&mut outbox, first);
+        deliver(&mut outbox, CHAT);
+        acknowledge(&mut outbox, 30);
+
+        outbox.submit(further, &[]);
+        Vec::from_iter(outbox.messages().map(|message| message.notice.is_page()))
+    };
+    let last_host = News {
+        replicas: 2,
+        began_at: at(300),
+        ..recent_news("a")
+    };
+    assert_eq!(messages(300, recent_news("a")), [false]);
+    assert_eq!(messages(300, recent_news("b")), [true, true]);
+    assert_eq!(messages(300, last_host), [true, true]);
+    assert_eq!(messages(1000, recent_news("a")), [true, true]);
 }
