@@ -18,7 +18,7 @@ mod traces;
 pub(crate) use admission::is_about_limit;
 pub use admission::{Backlog, Priority};
 use admission::{MAX_OPEN, Waiting};
-use hale_model::diagnosis::{Condition, Diagnosis};
+use hale_model::diagnosis::Diagnosis;
 use hale_model::{
     Anomaly, Digest, Event, Incident, IncidentId, Level, Observed, SeriesKey, Severity, Timestamp,
     Urgency,
@@ -300,9 +300,7 @@ impl Correlator {
     /// Sets an incident's cause, changes and holders.
     pub(crate) fn explain(&mut self, id: &IncidentId, measurement: &Diagnosis) {
         if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
-            if measurement.condition != Condition::Working {
-                open.tracker.confirm_errors();
-            }
+            open.tracker.measure(measurement.condition);
 
             let incident = &mut open.incident;
             measurement.apply_to(incident);

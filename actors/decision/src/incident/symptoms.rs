@@ -102,6 +102,10 @@ impl Tracker {
         self.errors.confirm();
     }
 
+    pub(super) fn measure(&mut self, condition: hale_model::diagnosis::Condition) {
+        self.errors.measure(condition);
+    }
+
     pub(super) fn record(&mut self, now: Timestamp, sign: Sign) {
         if sign.is_logged_error() {
             self.errors.read(&sign.text);

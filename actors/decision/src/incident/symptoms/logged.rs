@@ -5,6 +5,7 @@
 //! until a measurement confirms them, or until they keep coming.
 
 use super::sign::value_of;
+use hale_model::diagnosis::Condition;
 use hale_model::log_meaning::{Meaning, is_any};
 use hale_model::{Observed, SeriesKey, ServiceName, Symptom, SymptomKind, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,14 @@ const DAMAGE: [Meaning; 5] = [
 pub(super) struct LoggedErrors {
     is_confirmed: bool,
     streak: Option<Streak>,
+    /// Whether the service worked when that was last measured.
+    #[serde(default)]
+    works: Option<bool>,
+    /// Whether they have come with a fault, after which the service has not been seen to work.
+    #[serde(default)]
+    is_evidence: bool,
+    #[serde(skip)]
+    is_in_latest_cycle: bool,
 }
 
 /// Errors without a long pause, and the service's requests meanwhile.
@@ -71,12 +80,24 @@ impl LoggedErrors {
     pub(super) fn inherited() -> Self {
         Self {
             is_confirmed: true,
-            streak: None,
+            ..Self::default()
         }
     }
 
     pub(super) fn confirm(&mut self) {
         self.is_confirmed = true;
+    }
+
+    /// Takes a measurement. Errors that a working service has logged are no evidence of a later fault.
+    pub(super) fn measure(&mut self, condition: Condition) {
+        // On a busy host, a measurement may find nothing for once.
+        if condition == Condition::Unknown && self.works.is_some() {
+            return;
+        }
+
+        let works = condition == Condition::Working;
+        self.is_evidence |= !works && self.works.is_none();
+        self.works = Some(works);
     }
 
     /// Takes the text of an error.
@@ -97,6 +118,7 @@ impl LoggedErrors {
             return self.confirm();
         };
 
+        self.is_in_latest_cycle = has_error;
         self.streak
             .take_if(|streak| now < streak.last_at || now.since(streak.last_at) > MAX_PAUSE);
         if has_error {
@@ -122,10 +144,15 @@ impl LoggedErrors {
         // They are the evidence of any other fault. Deviations have their own rules.
         let is_fault = |s: &Symptom| {
             s.urgency > Urgency::None
+                && s.ended_at.is_none()
                 && !matches!(s.kind, SymptomKind::Logged | SymptomKind::Deviation)
         };
-        self.is_confirmed |= symptoms.iter().any(is_fault);
-        if self.is_confirmed {
+        let has_fault = symptoms.iter().any(is_fault) || self.works == Some(false);
+        self.is_evidence = match has_fault {
+            true => self.is_evidence || self.is_in_latest_cycle || self.works.is_none(),
+            false => self.is_evidence && self.works.is_none(),
+        };
+        if self.is_confirmed || self.is_evidence {
             return;
         }
 
@@ -242,6 +269,30 @@ mod tests {
 
         let service = None;
         assert_eq!(notice_at(Case { service, ..BURST }), Some(0));
+    }
+
+    #[test]
+    fn a_later_fault_confirms_only_the_errors_that_come_with_it_and_only_while_it_lasts() {
+        let mut correlator = Correlator::new(Settings::default());
+        let mut step = |second, has_error: bool, condition| {
+            let errors = has_error.then(|| line(Some("shop"), Level::Error, BURST.text, 3));
+            correlator.on(at(second), &cycle(second, &[], errors.as_slice()));
+            let incident = correlator.open().next().unwrap().clone();
+            let measurement = Diagnosis {
+                condition,
+                ..Diagnosis::default()
+            };
+            correlator.explain(&incident.id, &measurement);
+            incident.symptoms[0].urgency
+        };
+
+        // Each cycle follows the measurement of the step before it.
+        assert_eq!(step(0, true, Condition::Working), Urgency::None);
+        assert_eq!(step(1, false, Condition::Unknown), Urgency::None);
+        assert_eq!(step(2, true, Condition::Failing), Urgency::None);
+        assert_eq!(step(3, false, Condition::Failing), Urgency::None);
+        assert_eq!(step(4, true, Condition::Working), Urgency::Notice);
+        assert_eq!(step(5, false, Condition::Working), Urgency::None);
     }
 
     #[test]
