@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const STATS_PERIOD: Duration = Duration::from_secs(30 * 86_400);
+/// Until this time, the lack of an alert may mean that ordinary work explains an outage.
+const DEFAULT_DEADLINE: Duration = Duration::from_secs(60);
 /// The number of items of one kind that the page lists.
 const MAX_LISTED: usize = 10;
 /// The number of alerts that are shown with their briefings.
@@ -58,6 +60,7 @@ impl<'a> Triage<'a> {
         let (escalated, handled): (Vec<_>, _) = open.into_iter().partition(|row| {
             incidents::is_left_to_operator(row)
                 && row.urgency == Urgency::Page
+                && v.now.since(row.opened_at) >= DEFAULT_DEADLINE
                 && !is_covered(&row.host, row.service.as_ref())
         });
         let is_unexplained = |view: &&'a FleetHost| {

@@ -50,6 +50,8 @@ struct Polled {
     reports: BTreeMap<HostName, Report>,
     /// The hosts whose last poll failed.
     silent: BTreeSet<HostName>,
+    /// The hosts that were not polled, because they were down. Their reports are outdated.
+    skipped: BTreeSet<HostName>,
 }
 
 /// The cache. It is `None` while no task polls.
@@ -147,6 +149,7 @@ impl NodeState {
                     has_finished_round: watch::Sender::new(false),
                     reports: BTreeMap::new(),
                     silent: BTreeSet::new(),
+                    skipped: BTreeSet::new(),
                 }
             });
             polled.read_at = Instant::now();
@@ -179,10 +182,12 @@ impl NodeState {
         let view = |(node, host): (NodeId, HostName)| {
             let report = polled.as_ref().and_then(|p| p.reports.get(&host));
             let is_silent = polled.as_ref().is_some_and(|p| p.silent.contains(&host));
+            let was_skipped = polled.as_ref().is_some_and(|p| p.skipped.contains(&host));
             let mut view = report.map_or_else(|| unreported(host), |r| r.view.clone());
             view.health = match (alive.contains(&node), is_silent) {
-                (true, false) => view.health,
+                (true, false) if !was_skipped => view.health,
                 _ if stopped.contains(&node) => HostHealth::Stopped,
+                (true, false) => HostHealth::Pending,
                 (false, _) => HostHealth::Down,
                 (true, true) => HostHealth::Unresponsive,
             };
@@ -251,8 +256,8 @@ impl NodeState {
         )
         .await;
         self.fleet_cache.with(|polled| {
-            let down = down.into_iter().map(|(_, host)| host);
-            polled.silent = silent.into_iter().chain(down).collect();
+            polled.skipped = down.into_iter().map(|(_, host)| host).collect();
+            polled.silent = silent.into_iter().collect();
             polled.reports.retain(|host, _| members.contains(host));
             polled.has_finished_round.send_replace(true);
         });
@@ -283,6 +288,7 @@ impl NodeState {
         };
         self.fleet_cache.with(|polled| {
             polled.silent.remove(&host);
+            polled.skipped.remove(&host);
             polled.reports.insert(host, report);
         });
         Ok(())
