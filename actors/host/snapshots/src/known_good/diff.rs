@@ -37,7 +37,11 @@ pub fn blaming(path: &Path, old: &str, new: &str, errors: &[&str]) -> Option<Str
     if mask::is_key_file(path) || old == new {
         return None;
     }
-    let rows = rows::rows(old, new);
+    let mut rows = rows::rows(old, new);
+    let secrets = reopening::changed_secrets(&rows).into_iter();
+    let secrets = Vec::from_iter(secrets.map(str::to_owned));
+    rows::show_source(&mut rows, path, [old, new]);
+
     let around =
         |at: usize| at.saturating_sub(CONTEXT_LINES)..rows.len().min(at + CONTEXT_LINES + 1);
     let changed = (0..rows.len()).filter(|at| rows[*at].side != Side::Both);
@@ -55,7 +59,6 @@ pub fn blaming(path: &Path, old: &str, new: &str, errors: &[&str]) -> Option<Str
     }
     let hunks = chosen.chunk_by(|a, b| a + 1 == *b);
     let mut lines = Vec::from_iter(hunks.flat_map(|indices| hunk(&rows, indices)));
-    let secrets = reopening::changed_secrets(&rows);
     if secrets.iter().any(|name| {
         !lines
             .iter()

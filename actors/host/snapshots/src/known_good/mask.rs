@@ -8,6 +8,7 @@ mod context;
 mod line;
 mod parts;
 mod shapes;
+pub(super) mod source;
 #[cfg(test)]
 mod tests;
 

@@ -1,8 +1,9 @@
 //! Aligns the lines of two versions of a file.
 
-use crate::known_good::mask::{self, Line};
+use crate::known_good::mask::{self, Line, source};
 use hale_model::redact::MASK;
 use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// After this time the diff is completed with larger hunks than necessary.
@@ -68,6 +69,22 @@ pub(crate) fn rows<'a>(old: &'a str, new: &'a str) -> Vec<Row<'a>> {
     }
     set_parents(&mut all);
     all
+}
+
+/// Makes the rows of a source file readable, as far as each version that has them allows.
+pub(super) fn show_source(rows: &mut [Row<'_>], path: &Path, texts: [&str; 2]) {
+    let versions = texts.map(|text| source::lines(path, text.trim_start_matches(BYTE_ORDER_MARK)));
+    for row in rows {
+        let [old, new] = [0, 1].map(|at| versions[at].get(row.offsets[at]).cloned().flatten());
+        let shown = match row.side {
+            Side::Old => old,
+            Side::New => new,
+            Side::Both => old.filter(|old| Some(old) == new.as_ref()),
+        };
+        if let Some(shown) = shown {
+            row.masked.shown = shown;
+        }
+    }
 }
 
 fn set_parents(rows: &mut [Row<'_>]) {

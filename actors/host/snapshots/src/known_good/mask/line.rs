@@ -160,7 +160,7 @@ fn closer(text: &str) -> Option<String> {
 }
 
 /// Returns the length of the quoted string at the start of a text, if it is closed.
-fn quoted_length(text: &str, quote: char) -> Option<usize> {
+pub(super) fn quoted_length(text: &str, quote: char) -> Option<usize> {
     let mut is_escaped = false;
     let (end, _) = text.char_indices().skip(1).find(|(_, c)| {
         let closes = *c == quote && !is_escaped;
