@@ -55,7 +55,9 @@ impl SharedConfig {
 
     /// Notes why a reload was rejected.
     pub fn record_failure(&self, error: String) {
-        lock(&self.status).error = Some(error);
+        let mut status = lock(&self.status);
+        status.rejected_reloads += 1;
+        status.error = Some(error);
     }
 
     /// Returns the result of the latest reload.

@@ -167,11 +167,14 @@ fn the_command_fails_whenever_the_node_rejects_the_file() {
     let added = "[notify]\nwebhook_url_env = \"HALE_NEW_URL\"";
     fs::write(&path, format!("{valid}{added}")).unwrap();
     run(&["config", "check", &path]).succeeded();
-    let rejected = run(&["config", "reload", "--pid", &pid]);
-    assert!(
-        rejected.code == Some(1) && rejected.stderr.contains("HALE_NEW_URL"),
-        "{rejected}"
-    );
+    for count in 1..=2 {
+        let rejected = run(&["config", "reload", "--pid", &pid]);
+        assert!(
+            rejected.code == Some(1) && rejected.stderr.contains("HALE_NEW_URL"),
+            "{rejected}"
+        );
+        assert_eq!(node.get("/v1/status")["config"]["rejected_reloads"], count);
+    }
 
     let moved = format!("127.0.0.1:{}", free_port());
     let changed = valid.replace("observe", "ask");

@@ -15,6 +15,9 @@ pub struct ConfigStatus {
     pub loaded_at: Option<Timestamp>,
     /// The number of successful reloads since the node started.
     pub reloads: u64,
+    /// The number of rejected ones.
+    #[serde(default)]
+    pub rejected_reloads: u64,
     /// Why the last reload was rejected, if it was.
     pub error: Option<String>,
     /// The changed keys that take effect only after a restart.

@@ -50,8 +50,8 @@ impl Running {
         loop {
             let (now, is_late) = (self.config().await?, Instant::now() >= deadline);
 
-            // An error that an earlier reload has left says nothing until the time is up.
-            let is_rejected = now.error != before.error || is_late;
+            // An earlier release counts no rejections, so the same error as before shows only at the end.
+            let is_rejected = now != before || is_late;
             match &now.error {
                 None if now.reloads > before.reloads => return Ok(now),
                 Some(error) if is_rejected => {
