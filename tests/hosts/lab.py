@@ -5,6 +5,7 @@ import ctypes
 import dataclasses
 import functools
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -15,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from host import ROOT, Host, wait_for
+from reboots import reboots_allowed
 from receivers import Receivers, say
 from traffic import Traffic, status
 
@@ -32,6 +34,8 @@ DEADLINE = 60
 DETECTION = 10
 WARM_UP = 45
 JOINING = '[cluster]\nseeds = ["db-1:7118"]\ntoken_file = "/etc/hale/join.token"\n'
+# A container cannot read it, which the console would show as a failing source.
+NO_KERNEL_LOG = "[telemetry]\nkernel = false\n"
 SHOP = '[services.shop]\nunit = "shop.service"\nhealth_url = "http://127.0.0.1:8080/health"\n'
 
 
@@ -88,6 +92,45 @@ class Lab(contextlib.ExitStack):
         self.db.run(set_up)
         return self.db
 
+    def start_servers(self, names, image):
+        """Starts and returns hosts without services, nodes or customers. They can reboot."""
+        self.parts = dataclasses.replace(self.parts, image=image)
+        self.enter_context(reboots_allowed())
+        self._create_network()
+        for address in OUTSIDERS:
+            ip(f"address add {address}/24 dev lab")
+        self._boot(names)
+        self.db, *self.web = self.hosts
+        return self.hosts
+
+    def start_nodes_with_receivers(self):
+        """Forms a cluster with the commands that Hale prints. Only notifiers are configured."""
+        self._start_receivers()
+        for host in self.hosts:
+            self._install_node(host, NO_KERNEL_LOG + self.receivers.config())
+        admin = self.db.hale(f"init --admin ops --bind {self.db.address}:7118")["admin"]["token"]
+        self._start_node(self.db)
+
+        printed = self.db.run(f"HALE_TOKEN={admin} hale token create --uses {len(self.web)} 2>&1")
+        command = re.search(r"hale join .*--systemd", printed)
+        if not command:
+            raise RuntimeError(f"no command joins through the unit: {printed}")
+        for host in self.web:
+            say(host.name, host.run(f"{command[0]}; hale members"))
+        for host in self.hosts:
+            host.env["HALE_TOKEN"] = admin
+        wait_for("the cluster has 3 voters", lambda: len(self.voters()) >= 3)
+
+    def reboot(self, host):
+        """Reboots a host, and returns once it has its network again."""
+        old = Path("/proc", host.leader)
+        host.attempt("systemctl reboot")
+        wait_for(f"{host.name} is down", lambda: not old.exists())
+        link = ["ip", "link", "delete", host.name]
+        subprocess.run(link, check=False, capture_output=True)
+        host.wait_for_systemd()
+        self._connect(host)
+
     def start_node_with_webhook(self):
         """Starts the node of a single host, with only a signed webhook."""
         self._start_receivers()
@@ -130,9 +173,12 @@ class Lab(contextlib.ExitStack):
         table = "".join(f"{host.address} {host.name}\n" for host in self.hosts)
         for host in self.hosts:
             host.wait_until_booted()
-            ip(f"link add {host.name} up master lab type veth peer name eth0 netns {host.leader}")
-            host.run(f"ip address add {host.address}/24 dev eth0; ip link set eth0 up")
+            self._connect(host)
             host.write("/etc/hosts", f"127.0.0.1 localhost\n::1 localhost\n{table}")
+
+    def _connect(self, host):
+        ip(f"link add {host.name} up master lab type veth peer name eth0 netns {host.leader}")
+        host.run(f"ip address add {host.address}/24 dev eth0; ip link set eth0 up")
 
     def _install_node(self, host, config):
         unit = (ROOT / "deploy/systemd/hale.service").read_text()

@@ -1,6 +1,6 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
-from . import announced, companions, quiet, second_time
+from . import announced, companions, hour, quiet, second_time
 from .administration import administration
 from .clients import (
     all_requests_fail_but_not_the_check,
@@ -34,6 +34,7 @@ from .watchdog import node_hangs
 ALL = [
     ordinary_day,
     administration,
+    hour.healthy_hour,
     reported_day,
     risks,
     outage_without_quorum,
