@@ -122,13 +122,14 @@ class Lab(contextlib.ExitStack):
         wait_for("the cluster has 3 voters", lambda: len(self.voters()) >= 3)
 
     def reboot(self, host):
-        """Reboots a host, and returns once it has its network again."""
+        """Reboots a host, whose network comes up only after its node has started."""
         old = Path("/proc", host.leader)
         host.attempt("systemctl reboot")
         wait_for(f"{host.name} is down", lambda: not old.exists())
         link = ["ip", "link", "delete", host.name]
         subprocess.run(link, check=False, capture_output=True)
         host.wait_for_systemd()
+        host.wait_until("systemctl is-active hale")
         self._connect(host)
 
     def start_node_with_webhook(self):

@@ -56,7 +56,7 @@ fn write<T: Serialize>(path: &Path, value: &T) -> Result<(), DataDirError> {
     write_private(path, &bytes)
 }
 
-/// The last known addresses of other nodes.
+/// The last known addresses of the nodes, including this one.
 pub struct AddressBook {
     path: PathBuf,
     known: Mutex<BTreeMap<NodeId, SocketAddr>>,
@@ -89,6 +89,18 @@ impl AddressBook {
         lock(&self.known).iter().map(|(n, a)| (*n, *a)).collect()
     }
 
+    /// Returns this host's address on the route to the other nodes. A node that starts before its
+    /// network has no such route, and keeps the address that it had.
+    pub(crate) fn own_ip(&self, me: &NodeId, bound: SocketAddr) -> IpAddr {
+        let known = self.all().into_iter();
+        let peer = known.min_by_key(|(node, addr)| (addr.ip().is_loopback(), node == me));
+        let towards = peer.map(|(_, addr)| addr);
+        match self.addr_of(me) {
+            Some(own) if towards.and_then(routed).is_none() => own.ip(),
+            _ => own_ip(bound, towards),
+        }
+    }
+
     /// Adds addresses, drops the nodes that `keep` rejects, and saves the book if it changed.
     pub fn update(
         &self,
@@ -113,19 +125,9 @@ impl AddressBook {
 /// Returns this host's source address on the route to `towards`, or on the default route. A socket
 /// that is `bound` to IPv6 also receives IPv4.
 pub fn own_ip(bound: SocketAddr, towards: Option<SocketAddr>) -> IpAddr {
-    // Connecting a UDP socket sends nothing; it only consults the routing table. Both addresses are
-    // reserved for documentation (RFC 5737, RFC 3849).
+    // Both addresses are reserved for documentation (RFC 5737, RFC 3849).
     let external_v6 = SocketAddr::from(([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1], 9));
     let external = SocketAddr::from(([192, 0, 2, 1], 9));
-    let routed = |to: SocketAddr| {
-        let any: SocketAddr = match to {
-            SocketAddr::V4(_) => SocketAddr::from(([0, 0, 0, 0], 0)),
-            SocketAddr::V6(_) => SocketAddr::from(([0u16; 8], 0)),
-        };
-        let socket = UdpSocket::bind(any).ok()?;
-        socket.connect(to).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    };
     towards
         .filter(|to| to.is_ipv4() || bound.is_ipv6())
         .and_then(routed)
@@ -137,6 +139,18 @@ pub fn own_ip(bound: SocketAddr, towards: Option<SocketAddr>) -> IpAddr {
                 .filter(|_| bound.is_ipv6())
         })
         .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
+}
+
+/// Returns the source address of a route. Connecting a UDP socket sends nothing; it only consults the
+/// routing table.
+fn routed(to: SocketAddr) -> Option<IpAddr> {
+    let any: SocketAddr = match to {
+        SocketAddr::V4(_) => SocketAddr::from(([0, 0, 0, 0], 0)),
+        SocketAddr::V6(_) => SocketAddr::from(([0u16; 8], 0)),
+    };
+    let socket = UdpSocket::bind(any).ok()?;
+    socket.connect(to).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 /// Returns the address to listen on by default: all of IPv6 if `seeds`, or without any this host,
@@ -189,6 +203,25 @@ mod tests {
         assert_eq!(again.all(), [(a, addr)]);
         std::fs::write(dir.path().join("peers.json"), b"{").unwrap();
         assert!(AddressBook::open(dir.path()).all().is_empty());
+    }
+
+    #[test]
+    fn a_node_without_a_route_to_its_peers_keeps_its_address() {
+        let dir = tempfile::tempdir().unwrap();
+        let [me, peer] = [1, 2].map(|seed| Keypair::from_seed(&[seed; 32]).node_id());
+        let bound = SocketAddr::from(([0, 0, 0, 0], 7118));
+        let earlier = SocketAddr::from(([127, 0, 0, 7], 7118));
+        let book = AddressBook::open(dir.path());
+
+        // An ordinary socket cannot connect to the broadcast address.
+        book.update(
+            [(me, earlier), (peer, (Ipv4Addr::BROADCAST, 7118).into())],
+            |_| true,
+        );
+        assert_eq!(book.own_ip(&me, bound), earlier.ip());
+
+        book.update([(peer, (Ipv4Addr::LOCALHOST, 7118).into())], |_| true);
+        assert_eq!(book.own_ip(&me, bound), Ipv4Addr::LOCALHOST);
     }
 
     #[test]

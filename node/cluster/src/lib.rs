@@ -19,7 +19,7 @@ mod raft_transport;
 pub mod remote;
 mod serving;
 
-use address_book::{AddressBook, Settings, own_ip};
+use address_book::{AddressBook, Settings};
 use gossip::Gossip;
 use hale_api::Internal;
 use hale_config::SharedConfig;
@@ -222,12 +222,11 @@ impl BoundPort {
         };
         let book = Arc::new(AddressBook::open(data.path()));
         let bound = endpoint.local_addr()?;
-        let towards = book.all().first().map(|(_, addr)| *addr);
         let advertised = match settings.advertise {
             Some(addr) if addr.port() == 0 => SocketAddr::new(addr.ip(), bound.port()),
             Some(addr) => addr,
             None if bound.ip().is_unspecified() => {
-                SocketAddr::new(own_ip(bound, towards), bound.port())
+                SocketAddr::new(book.own_ip(&key.node_id(), bound), bound.port())
             }
             None => bound,
         };

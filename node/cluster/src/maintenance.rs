@@ -181,7 +181,11 @@ async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
             let seen = shared.members.others(&shared.key.node_id());
             let is_enrolled = |node: &_| shared.consensus.read_stale(|l| l.is_enrolled(node));
             let addresses = seen.into_iter().map(|c| (c.node, c.addr));
-            shared.network.book.update(addresses, is_enrolled);
+            let own = (shared.key.node_id(), shared.advertised);
+            shared
+                .network
+                .book
+                .update(addresses.chain([own]), is_enrolled);
         });
         drop(saving.await);
     }
