@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_useless_restart_wakes_no_one_again_even_after_an_acknowledgment() {
-        for is_acknowledged in [false, true] {
+        let escalated = NoticeKind::Unresolved(OutcomeStatus::Escalated);
+        for (is_acknowledged, kind) in [(false, FAILED), (true, FAILED), (true, escalated)] {
             let mut paged = Outbox::default();
             let pager = ["pagerduty.oncall"];
             send(&mut paged, report(NoticeKind::Raised, 1, "a hang", &pager));
@@ -127,7 +128,9 @@ mod tests {
             let mut outbox = Outbox::default();
             outbox.adopt(alert);
 
-            let mut failure = report(FAILED, 1, "a hang", &pager);
+            let mut failure = report(kind, 1, "a hang", &pager);
+            let news = failure.detail.news.as_mut().unwrap();
+            (news.is_only_failure, news.joins_recent_page) = (true, true);
             failure.detail.is_worse = true;
             let sent = revise(&mut outbox, failure);
             assert_eq!(sent.len(), 1);

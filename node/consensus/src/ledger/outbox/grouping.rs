@@ -285,7 +285,7 @@ fn verdict_for(
         _ if rise.is_some() => return Verdict::Group,
         NoticeKind::Raised if is_known && has_same_incident(alert, notice) => return Verdict::Skip,
         NoticeKind::Unresolved(Escalated | Expired | WouldHaveRun)
-            if is_known && alert.acknowledged.is_some() =>
+            if is_known && alert.acknowledged.is_some() && !news::is_useless_run(notice) =>
         {
             return Verdict::Skip;
         }

@@ -100,6 +100,11 @@ pub(super) fn repeats_failure(alert: &Alert, notice: &Notice) -> bool {
         && cause(alert, notice).is_none()
 }
 
+/// Returns whether a notice says that a run has not helped, which also an acknowledged alert reports.
+pub(super) fn is_useless_run(notice: &Notice) -> bool {
+    of(notice).is_some_and(|news| news.is_only_failure && news.joins_recent_page)
+}
+
 /// Names the news for which a further host pages again.
 pub(super) fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
     let news = of(notice)?;
@@ -108,11 +113,7 @@ pub(super) fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
         .named
         .iter()
         .any(|name| !name.starts_with(DEPENDENT));
-    let paged_at = alert
-        .detail
-        .rises
-        .last()
-        .map_or(alert.opened_at, |rise| rise.at);
+    let paged_at = rises::paged_at(alert);
     let is_last = news.is_total && news.began_at.since(paged_at) >= LATE_HOST_DELAY;
     cause(alert, notice)
         .filter(|_| has_cause)

@@ -55,7 +55,10 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
         return is_late(alert, notice).then_some("dependents");
     }
     let is_first = alert.detail.woken.is_empty() || members::causes(alert).next().is_none();
-    let is_recent = (alert.sent.iter()).any(|s| s.is_page && is_within_window(s.at, notice.at));
+    let is_recent = match joins_recent_page(notice) {
+        true => is_within_window(paged_at(alert), notice.at),
+        false => (alert.sent.iter()).any(|s| s.is_page && is_within_window(s.at, notice.at)),
+    };
     match alert.hosts.get(&notice.host).filter(|h| h.detail.has_paged) {
         Some(_) if members::has_cause_ended(alert) => Some("relapse"),
         Some(host) if !host.is_open || host.detail.paged_incident < notice.incident => {
@@ -67,6 +70,11 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
         None => super::news::harm(alert, notice),
         Some(_) => None,
     }
+}
+
+/// Returns when an alert last woke anyone.
+pub(super) fn paged_at(alert: &Alert) -> Timestamp {
+    (alert.detail.rises.last()).map_or(alert.opened_at, |rise| rise.at)
 }
 
 fn joins_recent_page(notice: &Notice) -> bool {
@@ -82,11 +90,7 @@ fn is_late(alert: &Alert, notice: &Notice) -> bool {
         Some(_) => ACKNOWLEDGED_DEPENDENT_DELAY,
         None => LATE_DEPENDENT_DELAY,
     };
-    let paged_at = alert
-        .detail
-        .rises
-        .last()
-        .map_or(alert.opened_at, |rise| rise.at);
+    let paged_at = paged_at(alert);
     member.is_none_or(|member| member.is_quiet)
         && (joined_at.since(paged_at) >= delay || has_later_root(alert, notice, paged_at))
 }

@@ -214,23 +214,32 @@ fn a_warning_on_another_host_neither_keeps_a_page_open_nor_absorbs_the_next() {
 
 #[test]
 fn a_further_host_wakes_after_an_acknowledgment_only_with_news_or_after_the_window() {
-    let messages = |second, news: News| {
+    let wakes = |second, news: News| {
         let (mut outbox, mut first, mut further) = (Outbox::default(), page(0, 0), page(1, second));
         (first.detail.news, further.detail.news) = (Some(recent_news("a")), Some(news));
         keys(&mut outbox, first);
         deliver(&mut outbox, CHAT);
         acknowledge(&mut outbox, 30);
 
+        // An update does not prolong the time for which the page covers further hosts.
+        let failed = NoticeKind::Unresolved(hale_model::OutcomeStatus::Failed);
+        keys(&mut outbox, minor(failed, 0, 200));
+        deliver(&mut outbox, CHAT);
+
         outbox.submit(further, &[]);
-        Vec::from_iter(outbox.messages().map(|message| message.notice.is_page()))
+        Vec::from_iter(
+            outbox
+                .messages()
+                .map(|message| message.notice.detail.is_worse),
+        )
     };
     let last_host = News {
         replicas: 2,
         began_at: at(300),
         ..recent_news("a")
     };
-    assert_eq!(messages(300, recent_news("a")), [false]);
-    assert_eq!(messages(300, recent_news("b")), [true, true]);
-    assert_eq!(messages(300, last_host), [true, true]);
-    assert_eq!(messages(1000, recent_news("a")), [true, true]);
+    assert_eq!(wakes(300, recent_news("a")), [false]);
+    assert_eq!(wakes(300, recent_news("b")), [true, true]);
+    assert_eq!(wakes(300, last_host), [true, true]);
+    assert_eq!(wakes(1000, recent_news("a")), [true, true]);
 }
