@@ -3,13 +3,14 @@
 use crate::time::timestamp;
 use hale_model::Timestamp;
 use hale_model::pattern::Pattern;
+use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 
 /// How many lines of each source are examined, and how many are published.
 pub const MAX_LINES: usize = 200;
 
 /// Who wrote a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Author {
     /// The service.
     Service,
@@ -20,7 +21,7 @@ pub enum Author {
 }
 
 /// One line of a log.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Line {
     /// When it was written.
     pub at: Timestamp,

@@ -13,12 +13,24 @@ pub struct Circumstances {
     pub just_before: Vec<String>,
     /// Whether it began during a run of Hale on a service that had been working.
     pub follows_own_run: bool,
+    /// Whether the cause that was measured with this reading quotes a line itself.
+    #[serde(skip)]
+    pub has_evidence: bool,
 }
 
 impl Circumstances {
     /// Returns whether there is nothing to say.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Returns whether it has a line that complains or keeps coming, and is not merely new.
+    pub fn has_telling_lines(&self) -> bool {
+        let is_merely_new = |line: &String| {
+            let (_, statement) = line.split_once(' ').unwrap_or_default();
+            statement.starts_with(MERELY_NEW)
+        };
+        !self.log_lines.iter().all(is_merely_new)
     }
 
     /// Returns whether it has a line from a service's log.
@@ -28,9 +40,9 @@ impl Circumstances {
     }
 
     /// Takes a later reading. A repair hides much, as a restart does the age of a process, so a
-    /// reading that shows less erases nothing.
+    /// reading without any quote erases nothing.
     pub fn update(&mut self, later: &Self) {
-        if !later.log_lines.is_empty() {
+        if !later.log_lines.is_empty() || later.has_evidence {
             self.log_lines.clone_from(&later.log_lines);
         }
         if later.just_before.len() > self.just_before.len() {
@@ -42,3 +54,5 @@ impl Circumstances {
 
 /// How long before an outage something must have happened to be mentioned.
 pub const LEAD_PERIOD: std::time::Duration = std::time::Duration::from_mins(15);
+/// What stands between a service's name and a line that is new, but neither complains nor keeps coming.
+pub const MERELY_NEW: &str = "has newly logged";

@@ -47,7 +47,7 @@ impl<M: Clone> Tracked<M> {
     }
 
     pub(super) fn has_log_lines(&self) -> bool {
-        !self.incident.circumstances.log_lines.is_empty()
+        self.incident.circumstances.has_telling_lines()
     }
 
     /// Sends a cause that was measured after the page, unless a request or an outcome soon does.

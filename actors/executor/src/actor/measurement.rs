@@ -131,7 +131,12 @@ async fn circumstances(facts: &Facts, changes: &[Change], incident: &Incident) -
             incident.began_at()
         ))
     );
+
+    // The state of a start does not replace the incident's cause.
+    let cause = known(facts.cause()).await.flatten();
+    let cause = cause.filter(|cause| !matches!(cause.kind, Kind::None | Kind::Starting));
     Circumstances {
+        has_evidence: log_lines.is_ok() && cause.is_some_and(|cause| cause.evidence.is_some()),
         log_lines: log_lines.unwrap_or_default(),
         just_before,
         follows_own_run: false,

@@ -4,6 +4,7 @@ use crate::table::{MOMENT, PERSISTENCE};
 use hale_model::{Digest, Timestamp, template};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Beyond this, the half that was logged longest ago is forgotten.
 const MAX_WORDINGS: usize = 1024;
@@ -22,6 +23,11 @@ pub(crate) struct Wordings {
     /// Those that may yet turn out to be the beginning of an outage, each with when it was first logged.
     #[serde(skip)]
     pending: BTreeMap<u32, Timestamp>,
+    /// Since when nothing has cast doubt on the service, and the latest period in which it surely worked.
+    #[serde(skip)]
+    working_since: Option<Timestamp>,
+    #[serde(skip)]
+    pub(crate) worked: Range<Timestamp>,
     /// Whether it has been given what the log held before Hale began to read.
     pub(crate) has_past: bool,
 }
@@ -45,6 +51,12 @@ impl Wordings {
         };
         self.usual.extend(self.pending.extract_if(.., has_held));
 
+        let since = *self.working_since.get_or_insert(now);
+        let until = now.minus(PERSISTENCE).min(passed_at.unwrap_or(now));
+        if since < until {
+            self.worked = since..until;
+        }
+
         if self.usual.len() > MAX_WORDINGS {
             let mut all = Vec::from_iter(std::mem::take(&mut self.usual));
             all.sort_by_key(|(_, at)| std::cmp::Reverse(*at));
@@ -55,6 +67,7 @@ impl Wordings {
     /// Discards the lines that came with a fault. Every start looks like one for a moment, so the
     /// lines of a start that may still succeed are kept.
     pub(crate) fn discard(&mut self, now: Timestamp, started_at: Option<Timestamp>) {
+        self.working_since = None;
         let start = started_at.filter(|at| now.since(*at) < MOMENT);
         self.pending
             .retain(|_, at| start.is_some_and(|start| *at >= start));
@@ -122,6 +135,8 @@ mod tests {
         play(&mut monitor, 0..310, (300, true), USUAL);
         play(&mut monitor, 310..700, (300, false), FAULT);
         assert_eq!(monitor.is_usual_line(FAULT), Some(false));
+        assert!(monitor.worked_at(Timestamp::from_secs(200)));
+        assert!(!monitor.worked_at(Timestamp::from_secs(310)));
     }
 
     #[test]

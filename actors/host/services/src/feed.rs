@@ -5,6 +5,7 @@ use hale_model::Timestamp;
 use hale_model::sync::lock;
 use hale_monitor::{Input, Monitor, Monitors, Observation, Report, Standing};
 use rustix::fs::OFlags;
+use serde::Serialize;
 use serde_json::json;
 use std::fs::File;
 use std::io::Write;
@@ -51,15 +52,19 @@ impl Feed {
         // The lock also keeps the recording in the order in which the monitors saw it.
         let mut monitors = lock(&self.hub.monitors);
         let now = now();
+        self.record(now, "input", &input);
+        monitors.take(now, &self.name, input)
+    }
+
+    pub(crate) fn record(&self, now: Timestamp, key: &str, value: &impl Serialize) {
         if let Some(mut file) = self.hub.recording.as_ref()
             && file
                 .metadata()
                 .is_ok_and(|own| own.len() < MAX_RECORDING_BYTES)
         {
-            let line = json!({"at": now.as_millis(), "service": self.name, "input": input});
+            let line = json!({"at": now.as_millis(), "service": self.name, key: value});
             let _ = file.write_all(format!("{line}\n").as_bytes());
         }
-        monitors.take(now, &self.name, input)
     }
 
     pub(crate) fn report(&self) -> Report {

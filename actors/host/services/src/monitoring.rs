@@ -131,6 +131,11 @@ impl Monitoring {
         self.feed(name).take(input)
     }
 
+    /// Adds the logs from which a page about a service quotes to the recording, if there is one.
+    pub fn record_logs(&self, name: &str, logs: &impl serde::Serialize) {
+        self.feed(name).record(hale_host::time::now(), "logs", logs);
+    }
+
     /// Asks a service's monitor for something that its report lacks.
     pub fn read<T>(&self, name: &str, read: impl FnOnce(&Monitor) -> T) -> T {
         self.feed(name).with(|monitor| read(monitor))

@@ -7,6 +7,8 @@ use std::cmp::Reverse;
 
 const MAX_SYMPTOMS: usize = 6;
 const MAX_LOG_LINES: usize = 2;
+/// How long before an outage its first error may be logged.
+const MAX_ERROR_LEAD: std::time::Duration = std::time::Duration::from_secs(30);
 const MAX_HOLDERS: usize = 3;
 const MAX_CHANGES: usize = 3;
 
@@ -81,7 +83,7 @@ pub(super) fn is_alert_after_harm(incident: &Incident) -> bool {
 /// as if it were starting between two crashes, and a limit may be reached just after a start.
 pub(super) fn is_start_incidental(incident: &Incident) -> bool {
     let is_tied = incident.changes.iter().any(|c| c.evidence.is_some());
-    let is_explained = is_tied || !incident.circumstances.log_lines.is_empty();
+    let is_explained = is_tied || incident.circumstances.has_telling_lines();
     let is_limit = |s: &Symptom| s.kind == SymptomKind::Limit && s.text == statement(incident);
 
     // Hale's own restart is the last thing that it measures of a fault that only an alert has shown.
@@ -116,8 +118,10 @@ pub(super) fn ended_at(incident: &Incident, activity: &Activity) -> Option<Times
 pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) -> Vec<String> {
     let shown = rest.text();
     let is_minor = |s: &Symptom| {
-        let has_cause = incident.cause.is_some() || !incident.circumstances.log_lines.is_empty();
-        let is_explained = s.kind == SymptomKind::Logged && has_cause;
+        let has_cause = incident.cause.is_some() || incident.circumstances.has_telling_lines();
+        // Errors that it logged while it still worked are no part of the outage.
+        let is_usual = incident.began_at().since(s.onset()) > MAX_ERROR_LEAD;
+        let is_explained = s.kind == SymptomKind::Logged && (has_cause || is_usual);
         s.urgency < Urgency::Page
             && incident.urgency == Urgency::Page
             && (is_explained || s.kind == SymptomKind::Deviation)

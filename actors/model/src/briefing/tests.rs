@@ -339,6 +339,12 @@ fn a_page_quotes_the_log_under_the_cause_and_recounts_what_came_before() {
     let page = Briefing::of(&incident, &Activity::Diagnosing);
     assert_eq!(page.cause, ["shop logs: no slot Hale     fixed it"]);
     assert_eq!(page.changes, [upgrade]);
+
+    // A cause with a quote of its own replaces the earlier lines.
+    let mut later = crate::diagnosis::Diagnosis::default();
+    later.circumstances.has_evidence = true;
+    later.apply_to(&mut incident);
+    assert_eq!(incident.circumstances.log_lines, [""; 0]);
 }
 
 #[test]
@@ -350,4 +356,23 @@ fn an_outage_that_began_during_a_run_is_not_called_fixed() {
         Briefing::of(&incident, &success()).action,
         "was changing the host when this outage began; it ended after restart"
     );
+}
+
+#[test]
+fn a_page_omits_errors_that_were_logged_long_before_its_outage() {
+    let affects = |lead| {
+        let symptoms = [
+            (SymptomKind::Check, "port 81 refuses"),
+            (SymptomKind::Logged, "# Errors"),
+        ];
+        let mut incident = incident(&symptoms);
+        let [outage, errors] = &mut incident.symptoms[..] else {
+            unreachable!()
+        };
+        outage.since = outage.since.plus(Duration::from_secs(lead));
+        errors.urgency = Urgency::Notice;
+        Briefing::of(&incident, &Activity::Diagnosing).affects
+    };
+    assert_eq!(affects(10), ["# Errors"]);
+    assert_eq!(affects(60), [""; 0]);
 }

@@ -58,9 +58,14 @@ impl<'a> Triage<'a> {
         open.retain(|row| !alerted.contains(&row.id));
         open.sort_by_key(|row| Reverse((row.urgency, row.severity)));
         let (escalated, handled): (Vec<_>, _) = open.into_iter().partition(|row| {
+            let may_be_waiting = v.now.since(row.opened_at) < DEFAULT_DEADLINE
+                && matches!(
+                    row.outcome,
+                    None | Some(hale_model::OutcomeStatus::Escalated)
+                );
             incidents::is_left_to_operator(row)
                 && row.urgency == Urgency::Page
-                && v.now.since(row.opened_at) >= DEFAULT_DEADLINE
+                && !may_be_waiting
                 && !is_covered(&row.host, row.service.as_ref())
         });
         let is_unexplained = |view: &&'a FleetHost| {
@@ -72,7 +77,9 @@ impl<'a> Triage<'a> {
         let silent = fleet.hosts.iter().filter(is_unexplained);
         let silent = silent.map(|view| &view.host).collect();
         let mut problems: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for view in fleet.hosts.iter().filter(|h| !health::is_silent(h.health)) {
+        let is_current =
+            |h: &&FleetHost| !health::is_silent(h.health) && h.health != HostHealth::Pending;
+        for view in fleet.hosts.iter().filter(is_current) {
             for problem in &view.problems {
                 problems.entry(problem).or_default().push(&view.host);
             }

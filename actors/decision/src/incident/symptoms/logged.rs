@@ -96,7 +96,7 @@ impl LoggedErrors {
         }
 
         let works = condition == Condition::Working;
-        self.is_evidence |= !works && self.works.is_none();
+        self.is_evidence |= !works && (self.works.is_none() || self.is_in_latest_cycle);
         self.works = Some(works);
     }
 
@@ -289,10 +289,15 @@ mod tests {
         // Each cycle follows the measurement of the step before it.
         assert_eq!(step(0, true, Condition::Working), Urgency::None);
         assert_eq!(step(1, false, Condition::Unknown), Urgency::None);
-        assert_eq!(step(2, true, Condition::Failing), Urgency::None);
+        assert_eq!(step(2, true, Condition::Working), Urgency::None);
         assert_eq!(step(3, false, Condition::Failing), Urgency::None);
-        assert_eq!(step(4, true, Condition::Working), Urgency::Notice);
-        assert_eq!(step(5, false, Condition::Working), Urgency::None);
+        assert_eq!(step(4, false, Condition::Failing), Urgency::None);
+        assert_eq!(step(5, true, Condition::Working), Urgency::Notice);
+        assert_eq!(step(6, false, Condition::Working), Urgency::None);
+
+        // A last error is followed by no other.
+        assert_eq!(step(7, true, Condition::Failing), Urgency::None);
+        assert_eq!(step(8, false, Condition::Failing), Urgency::Notice);
     }
 
     #[test]

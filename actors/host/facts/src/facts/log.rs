@@ -26,7 +26,9 @@ const LEAD_TIME: Duration = Duration::from_secs(10);
 const DEFAULT_PERIOD: Duration = Duration::from_secs(60);
 const MAX_PERIOD: Duration = Duration::from_secs(600);
 /// How long before its incident an outage may have begun.
-const MAX_DETECTION_DELAY: Duration = Duration::from_secs(90);
+pub(super) const MAX_DETECTION_DELAY: Duration = Duration::from_secs(90);
+/// What stands for the path of a request.
+pub(super) const HIDDEN_PATH: &str = "(path)";
 
 /// Lines that mostly repeat what a client sent: access logs, web servers' errors about one request,
 /// and SQL statements.
@@ -35,7 +37,9 @@ static CLIENT_TEXT: Pattern = Pattern::new(
 );
 /// The paths of logs that record what clients send, such as their statements.
 static RECORD_OF_CLIENTS: Pattern = Pattern::new("access|slow|query|queries|general|audit|request");
-static REQUEST_TARGET: Pattern = Pattern::new(r"\b((?-i)GET|HEAD|POST|PUT|PATCH|DELETE) +/\S*");
+/// The quotation mark after a path stays, so that the line keeps its wording.
+static REQUEST_TARGET: Pattern =
+    Pattern::new(r#"\b((?-i)GET|HEAD|POST|PUT|PATCH|DELETE) +/\S*?(["',]*(?:\s|$))"#);
 static STACK_FRAME: Pattern = Pattern::new(r#"^\s+(at |File "|from |\.\.\. |[\^~]+\s*$)"#);
 
 /// The service's latest messages, from its unit's journal or its container, its `log_path` and
@@ -322,7 +326,7 @@ fn clean(lines: Vec<Line>) -> Vec<Line> {
         if CLIENT_TEXT.matches(&line.text) {
             line.author = Author::Client;
         }
-        line.text = REQUEST_TARGET.replace(&line.text, "${1} (path)");
+        line.text = REQUEST_TARGET.replace(&line.text, &format!("${{1}} {HIDDEN_PATH}${{2}}"));
         (!is_frame && !is_code && !line.text.trim().is_empty()).then_some(line)
     };
     lines.into_iter().filter_map(keep).collect()
@@ -351,6 +355,16 @@ mod tests {
 {"status":200,"user_agent":"Permission denied"}
 ERROR GET /ECONNREFUSED failed: KeyError"#;
         assert_eq!(own_words(log), ["ERROR GET (path) failed: KeyError"]);
+    }
+
+    #[test]
+    fn a_hidden_path_leaves_the_wording_of_its_line() {
+        let line = "sent 200, req: 'GET /it's/broken', bytes: 5";
+        assert_eq!(own_words(line), ["sent 200, req: 'GET (path)', bytes: 5"]);
+
+        let line = "sent 200, req: 'GET /shelf', bytes: 5";
+        let hidden = own_words(line)[0].replace(HIDDEN_PATH, "");
+        assert_eq!(hale_monitor::wording(&hidden), hale_monitor::wording(line));
     }
 
     #[test]

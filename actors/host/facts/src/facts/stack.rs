@@ -11,12 +11,10 @@ use hale_monitor::{Finding, Report, Source};
 use hale_services::health::FailureKind;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 /// A `services` step takes these and the service itself.
 const MAX_NEEDS: usize = 15;
-/// A dependency that started this long before an incident opened may still have caused it.
-const DETECTION_DELAY: Duration = Duration::from_secs(90);
 
 /// What each service of the host needs.
 type Graph = BTreeMap<ServiceName, BTreeSet<ServiceName>>;
@@ -108,9 +106,9 @@ pub(super) async fn read(facts: &Facts) -> Read<Stack> {
         stack.all_work &=
             service.is_running && other.health().await?.is_none_or(|health| health.is_up);
         has_returned |= service.age < age
-            && service
-                .age
-                .is_some_and(|age| age < lasted.unwrap_or_default() + DETECTION_DELAY);
+            && service.age.is_some_and(|age| {
+                age < lasted.unwrap_or_default() + super::log::MAX_DETECTION_DELAY
+            });
 
         // The team's check of a proxy knows better than the statuses that its only upstream logs.
         let is_upstream = other

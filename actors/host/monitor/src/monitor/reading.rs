@@ -53,6 +53,11 @@ impl Monitor {
         self.started_at
     }
 
+    /// Returns whether a time is in the latest period after which the service has kept working.
+    pub fn worked_at(&self, at: Timestamp) -> bool {
+        self.wordings.worked.contains(&at)
+    }
+
     /// Returns when Hale last began to repair it, or something that it needs returned.
     pub fn treated_at(&self) -> Option<Timestamp> {
         self.treated_at

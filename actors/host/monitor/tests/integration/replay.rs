@@ -30,7 +30,8 @@ struct Outage {
 struct Line {
     at: i64,
     service: String,
-    input: Input,
+    /// A line with the logs for a page has none.
+    input: Option<Input>,
 }
 
 #[derive(Default)]
@@ -56,7 +57,10 @@ fn directory() -> PathBuf {
 
 fn recordings() -> BTreeSet<PathBuf> {
     let list = |path: PathBuf| path.read_dir().unwrap().map(|entry| entry.unwrap().path());
+
+    // The suite `pages` ends at the first page, and has no client's results.
     list(directory().join("recordings"))
+        .filter(|suite| !suite.ends_with("pages"))
         .flat_map(list)
         .collect()
 }
@@ -75,7 +79,8 @@ fn replay(path: &Path) -> (String, Score) {
     for text in lines {
         let line: Line = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{e}: {text}"));
         let now = Timestamp::from_millis(line.at);
-        monitors.take(now, &line.service, line.input);
+        let Some(input) = line.input else { continue };
+        monitors.take(now, &line.service, input);
 
         let mut findings = monitors.report(now, &line.service).findings;
         findings.retain(|one| !matches!(one.source, Source::Stopped | Source::Transition));
