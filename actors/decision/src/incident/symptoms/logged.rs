@@ -134,8 +134,10 @@ impl LoggedErrors {
             let series = SeriesKey::new(metric).with("service", service.as_str());
             value_of(observed, &series).unwrap_or(0.0)
         };
-        streak.requests = (streak.requests + rate("requests.total")).min(f64::MAX);
-        streak.failures = (streak.failures + rate("requests.failed")).min(f64::MAX);
+        let requests = rate("requests.total") + rate("proxied.total");
+        let failures = rate("requests.failed") + rate("proxied.failed");
+        streak.requests = (streak.requests + requests).min(f64::MAX);
+        streak.failures = (streak.failures + failures).min(f64::MAX);
         self.is_confirmed |= streak.is_persistent();
     }
 
@@ -180,6 +182,8 @@ mod tests {
         logs_at: fn(i64) -> bool,
         /// The rates of all requests and of the failed ones, if it has an access log.
         rates: Option<[f64; 2]>,
+        /// Whose log that is: `requests` for its own, or `proxied`.
+        log: &'static str,
     }
 
     const BURST: Case = Case {
@@ -188,6 +192,7 @@ mod tests {
         text: "cannot render the page",
         logs_at: |second| second == 0,
         rates: None,
+        log: "requests",
     };
     const STEADY: Case = Case {
         logs_at: |_| true,
@@ -207,8 +212,9 @@ mod tests {
             let error = line(case.service, Level::Error, case.text, 3);
             let errors = Vec::from_iter((case.logs_at)(second).then_some(error));
             let mut observed = cycle(second, &[], &errors);
-            let metrics = ["requests.total", "requests.failed"];
-            let series = metrics.map(|metric| SeriesKey::new(metric).with("service", "shop"));
+            let metrics = ["total", "failed"].map(|name| format!("{}.{name}", case.log));
+            let series =
+                metrics.map(|metric| SeriesKey::new(metric.as_str()).with("service", "shop"));
             observed.values =
                 Vec::from_iter(series.into_iter().zip(case.rates.into_iter().flatten()));
             correlator.on(at(second), &observed);
@@ -252,6 +258,8 @@ mod tests {
             ..BURST
         };
         assert_eq!(notice_at(scan), None);
+        let log = "proxied";
+        assert_eq!(notice_at(Case { log, ..scan }), None);
 
         // Requests explain the errors neither if they fail, nor if there are none, nor forever.
         for (rates, expected) in [([20.0, 2.0], 30), ([0.0, 0.0], 30), ([20.0, 0.0], 600)] {

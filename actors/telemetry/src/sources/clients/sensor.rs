@@ -144,6 +144,23 @@ impl Sensor for Clients {
                 );
             }
         }
+
+        // Only its proxy's log shows that a service without an access log serves its clients.
+        for (service, _) in self.watches.iter().filter(|(_, own)| own.rates().is_none()) {
+            let mut proxies = self.watches.values();
+            let proxy = proxies.find(|one| one.upstream.as_deref() == Some(service.as_str()));
+            let Some(rates) = proxy.and_then(|proxy| proxy.rates()) else {
+                continue;
+            };
+            for (metric, total) in [
+                ("proxied.total", rates.requests),
+                ("proxied.failed", rates.failures),
+            ] {
+                let series = SeriesKey::new(metric).with("service", service.as_str());
+                let sample = Sample::counter(series, total).harm(Harm::Neither);
+                found.samples.push(sample.of(service));
+            }
+        }
         found
     }
 
