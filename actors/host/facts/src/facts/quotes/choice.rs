@@ -350,6 +350,8 @@ mod tests {
             own: output("shop", &own),
             dependencies: vec![output("db", &[(9, "ERROR the table is damaged")])],
         };
+
+        // The line at 25 s falls between the run and the new process.
         let quotes = logs.quotes(|output| output.select(monitor));
         let expected = [
             "shop logs: ERROR the cart is locked",

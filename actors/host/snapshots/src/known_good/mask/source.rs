@@ -73,6 +73,7 @@ impl Lexer {
 
             let block = BLOCKS.iter().find(|(opener, _)| rest.starts_with(opener));
             let length = if let Some((opener, closer)) = block {
+                // A block is skipped up to its closer, also on later lines.
                 shown += &format!("{opener} {MASK} {closer}");
                 self.closer = Some((*closer).to_owned());
                 opener.len()
@@ -87,6 +88,7 @@ impl Lexer {
                 (self.closer, is_safe) = (Some(PHP_TAGS.0.into()), false);
                 PHP_TAGS.1.len()
             } else if QUOTES.contains(&first) {
+                // A literal is shown only if its shape is harmless.
                 let Some(length) = quoted_length(rest, first) else {
                     self.closer = Some(first.into());
                     return None;
@@ -100,6 +102,7 @@ impl Lexer {
                 is_safe &= !is_nested && !shapes::is_sensitive(literal);
                 length
             } else if is_in_word(first) {
+                // A name or a number stays, unless it looks generated.
                 let word = rest.split(|c| !is_in_word(c)).next().unwrap_or(rest);
                 let name = word.trim_matches('_');
                 let is_plain =
@@ -168,10 +171,12 @@ mod tests {
             ("a.js", "text.split(/'/)\nconnect('@@')\nconnect('a', '@@')"),
             ("a.js", "valid = /^@@$/.test(word)"),
             ("a.js", "return <b>\n@@\n</b>"),
+            // Python
             ("a.py", "note(\"\"\"@@\n@@\n\"\"\", '''@@''') # @@"),
             ("a.py", "password = @@"),
             ("a.py", "connect(password=@@)"),
             ("a.py", "TOKENS = [\n    @@,\n]"),
+            // PHP
             ("a.php", "<?php\nquery('select\nit\\'s @@\n@@\n', '@@')"),
             (
                 "a.php",
