@@ -19,15 +19,20 @@ const FORWARDED: [Signal; 6] = [
 
 /// Runs a command to its end, and returns its exit code, or 128 plus the signal that ended it. From
 /// now on, the usual signals do not end this process; they are passed to the command. `output` is
-/// its standard output.
+/// its standard output, and `variables` are added to its environment.
 ///
 /// # Errors
 /// If the command cannot be started.
-pub async fn run(argv: &[OsString], output: std::process::Stdio) -> io::Result<u8> {
+pub async fn run(
+    argv: &[OsString],
+    variables: &[(&str, &str)],
+    output: std::process::Stdio,
+) -> io::Result<u8> {
     let (program, arguments) = argv.split_first().ok_or(ErrorKind::InvalidInput)?;
     let mut handlers = handlers()?;
     let mut child = tokio::process::Command::new(program)
         .args(arguments)
+        .envs(variables.iter().copied())
         .stdout(output)
         .spawn()?;
     let status = loop {

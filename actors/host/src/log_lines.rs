@@ -39,7 +39,7 @@ pub fn lines_within(text: &str, modified: SystemTime, max_age: Duration) -> Vec<
     recent.map(|line| line.text).collect()
 }
 
-/// In a file without timestamps, only this many lines count as recent.
+/// In a file without timestamps, only this many lines count as recent, apart from indented ones.
 const MAX_UNDATED_LINES: usize = 15;
 const SECONDS_PER_DAY: u64 = 86_400;
 /// Concurrent writers may log this far out of order.
@@ -75,7 +75,12 @@ pub fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
     }
 
     if lines.is_empty() {
-        let last = undated.into_iter().take(MAX_UNDATED_LINES);
+        // The frames of one stack would otherwise push out the error above them.
+        let mut count = 0;
+        let last = undated.into_iter().take_while(|text| {
+            count += usize::from(!text.starts_with([' ', '\t']));
+            count <= MAX_UNDATED_LINES
+        });
         lines.extend(last.map(|text| line(modified, text)));
     }
     lines.reverse();
@@ -111,5 +116,9 @@ mod tests {
         assert_eq!(ages(log), [605, 7, 2, 2, 0]);
         assert_eq!(ages("10:00:02 a\n10:00:01 b"), [0, 0], "out of order");
         assert_eq!(ages(&"no time\n".repeat(99)), [0; MAX_UNDATED_LINES]);
+        assert_eq!(
+            ages(&format!("Error: a\n{}", "    at b\n".repeat(40))).len(),
+            41
+        );
     }
 }

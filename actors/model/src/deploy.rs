@@ -10,6 +10,10 @@ use std::time::Duration;
 pub const DEPLOY_SCHEMA: &str = "hale.deploy.v1";
 /// The playbook that undoes a deploy. It is the only one that runs within the deploy's window.
 pub const UNDO_PLAYBOOK: &str = "deploy_undo";
+/// The variable in which a deploy's command gets the ID, by which Hale recognizes its processes.
+pub const ID_VARIABLE: &str = "HALE_DEPLOY_ID";
+/// The most services that one deploy names.
+pub const MAX_SERVICES: usize = 16;
 /// The longest time for each of a deploy's steps, its start and its watch.
 pub const MAX_PERIOD: Duration = Duration::from_hours(6);
 /// The time that a deploy's window leaves for the undo.
@@ -55,7 +59,7 @@ impl DeployState {
     }
 }
 
-/// A deploy of one service on one host. It is the body of a `deploy` audit entry, which that host
+/// A deploy on one host. It is the body of a `deploy` audit entry, which that host
 /// writes at the beginning and again with the result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Deploy {
@@ -67,6 +71,12 @@ pub struct Deploy {
     pub host: HostName,
     /// The service.
     pub service: ServiceName,
+    /// The further services that its author named.
+    #[serde(default)]
+    pub other_services: Vec<ServiceName>,
+    /// Whether it has no steps, and returns to the previous release on request.
+    #[serde(default)]
+    pub is_return: bool,
     /// The authenticated name of its author.
     pub by: String,
     /// The name that its author gave, which nothing verifies.
@@ -99,6 +109,18 @@ pub struct Deploy {
     pub obstacle: Option<String>,
     /// Up to 20 of the changes that it made.
     pub changes: Vec<String>,
+    /// Up to 20 changes from its time that the undo has left as they are.
+    #[serde(default)]
+    pub left: Vec<String>,
+    /// The images, networks and containers that it had deleted, and that Hale has created again.
+    #[serde(default)]
+    pub recreated: Vec<String>,
+    /// Whether the node waits for the author's own undo command.
+    #[serde(default)]
+    pub awaits_undo_command: bool,
+    /// The exit code of that command, once it has ended.
+    #[serde(default)]
+    pub undo_exit: Option<u8>,
     /// The requests that access logs showed during the watch.
     pub requests: u32,
     /// What Hale could not judge, and what else its author should know.
@@ -109,7 +131,32 @@ pub struct Deploy {
     pub incident: Option<IncidentId>,
 }
 
+/// Whether Hale could undo a deploy that began now.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeployCheck {
+    /// The host.
+    pub host: HostName,
+    /// The services.
+    pub services: Vec<ServiceName>,
+    /// Whether there is no obstacle. What the deploy then does can still raise one, as a migration does.
+    pub can_undo: bool,
+    /// Why it could not.
+    pub obstacles: Vec<String>,
+    /// What else the author should know before the first step.
+    pub warnings: Vec<String>,
+}
+
 impl Deploy {
+    /// Returns all services that its author named.
+    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        std::iter::once(&self.service).chain(&self.other_services)
+    }
+
+    /// Returns whether Hale or the author's command has acted to take it back.
+    pub fn has_undo(&self) -> bool {
+        self.incident.is_some() || self.undo_exit.is_some()
+    }
+
     /// Returns its author, with the claimed name.
     pub fn author(&self) -> String {
         match self.claimed_name.as_ref().filter(|name| **name != self.by) {
@@ -125,11 +172,25 @@ impl Deploy {
             .as_ref()
             .map(|commit| format!(" at {commit:.16}"))
             .unwrap_or_default();
-        let (service, host, author) = (&self.service, &self.host, self.author());
-        format!(
-            "The deploy of {service}{commit} on {host} by {author} {}",
-            self.state.predicate()
-        )
+        let services = Vec::from_iter(self.services().map(ServiceName::as_str)).join(", ");
+        let (host, author) = (&self.host, self.author());
+
+        if self.is_return {
+            let predicate = match self.state {
+                DeployState::Undone => "succeeded",
+                state if state.is_open() => "is in progress",
+                _ => "failed",
+            };
+            return format!(
+                "The return of {services} on {host} to the previous release by {author} {predicate}"
+            );
+        }
+
+        let predicate = match self.state {
+            DeployState::Undone if !self.has_undo() => "failed and changed nothing",
+            state => state.predicate(),
+        };
+        format!("The deploy of {services}{commit} on {host} by {author} {predicate}")
     }
 
     /// Returns the window that holds the service's repairs and pages until the result.

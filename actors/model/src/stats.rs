@@ -60,6 +60,9 @@ pub struct DeployFigures {
     pub failed: u64,
     /// The failed ones that were undone.
     pub undone: u64,
+    /// The failed ones that had changed nothing.
+    #[serde(default)]
+    pub unchanged: u64,
     /// Those that expired.
     pub expired: u64,
     /// The share of `total` that failed.

@@ -19,7 +19,7 @@ pub(crate) fn authorize(
     path_host: Option<&String>,
 ) -> Result<(), Problem> {
     let needed = route.permission;
-    if !caller.actor.role.includes(needed.role) {
+    if !needed.admits(caller.actor.role) {
         return Err(Problem::forbidden(role_refusal(&caller.actor, needed.role)));
     }
     let host = match needed.reach {

@@ -91,7 +91,10 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     }
     if route.access == Access::Token {
         let role = route.permission.role;
-        operation["description"] = format!("Requires the role `{role}` or a higher one.").into();
+        operation["description"] = match route.permission.is_for_deployers {
+            true => format!("Requires the role `deployer`, `{role}` or a higher one.").into(),
+            false => format!("Requires the role `{role}` or a higher one.").into(),
+        };
         operation["x-hale-role"] = json!(role);
     }
     if let Some(body) = &route.body {

@@ -261,7 +261,11 @@ fn is_forwardable(request: &Request) -> bool {
         "POST" => {
             matches!(
                 path,
-                "/v1/leader/transfer" | "/v1/login/token" | "/v1/deploys" | "/v1/deploys/follow"
+                "/v1/leader/transfer"
+                    | "/v1/login/token"
+                    | "/v1/deploys"
+                    | "/v1/deploys/check"
+                    | "/v1/deploys/follow"
             ) || is_run().is_some()
                 || is_baselines().is_some()
         }

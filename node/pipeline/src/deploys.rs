@@ -5,18 +5,29 @@
 
 mod begin;
 mod book;
+mod containers;
 mod course;
 mod dependents;
+mod entry;
+mod forecast;
+mod handover;
 mod judge;
+mod leftovers;
+mod previous;
+mod readiness;
 mod undo;
+mod verdict;
+mod verification;
+mod watch;
 
 use crate::Context;
 pub(crate) use book::Book;
 use hale_api::{BeginDeployRequest, Code, FollowDeployRequest, Problem, Reply};
 use hale_model::access::Actor;
-use hale_model::deploy::{Deploy, DeployState};
+use hale_model::deploy::{Deploy, DeployCheck, DeployState};
 use hale_model::{ServiceName, Timestamp};
 use hale_support::now;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -38,7 +49,35 @@ impl Deploys {
     /// # Errors
     /// If the service is unknown, fails, lacks a snapshot or is being deployed, or without a quorum.
     pub async fn begin(&self, actor: Actor, request: BeginDeployRequest) -> Reply<Deploy> {
-        self.context()?.begin_deploy(actor, request).await
+        let context = self.context()?;
+        match request.is_return {
+            true => Box::pin(context.begin_return(actor, request)).await,
+            false => Box::pin(context.begin_deploy(actor, request)).await,
+        }
+    }
+
+    /// Returns whether such a deploy could be undone.
+    ///
+    /// # Errors
+    /// If a service is unknown, is starting or is being deployed.
+    pub async fn check(&self, request: BeginDeployRequest) -> Reply<DeployCheck> {
+        Box::pin(self.context()?.check_deploy(request)).await
+    }
+
+    /// Returns the services of the open deploys.
+    pub fn services(&self) -> BTreeSet<String> {
+        let open = |entry: &entry::Entry| entry.deploy.state.is_open().then(|| entry.restorable());
+        let all = self
+            .0
+            .upgrade()
+            .map(|context| context.deploys.select(open).concat());
+        all.iter().flatten().map(ToString::to_string).collect()
+    }
+
+    /// Returns the services that a deploy has replaced and stopped.
+    pub fn replaced(&self) -> BTreeSet<String> {
+        let all = self.0.upgrade().map(|context| context.replaced_services());
+        all.iter().flatten().map(ToString::to_string).collect()
     }
 
     /// Notes that a deploy's author is alive or done, and returns the deploy.
@@ -80,18 +119,23 @@ impl Deploys {
             entry.heard_at = Instant::now();
             if request.exit.is_some() && entry.deploy.state == DeployState::Running {
                 entry.deploy.command_exit = request.exit;
+                entry.has_undo_command |= request.has_undo_command;
                 (entry.deploy.state, entry.deploy.at) = (DeployState::Watching, now());
+            }
+            if request.undo_exit.is_some() && std::mem::take(&mut entry.deploy.awaits_undo_command)
+            {
+                entry.deploy.undo_exit = request.undo_exit;
             }
             entry.deploy.clone()
         });
-        if request.exit.is_some() {
+        if request.exit.or(request.undo_exit).is_some() {
             context.deploys.save_or_warn().await;
         }
 
         // A pipeline's next step may read the audit log.
         let began = Instant::now();
         let is_unrecorded =
-            |entry: book::Entry| !entry.deploy.state.is_open() && !entry.is_recorded;
+            |entry: entry::Entry| !entry.deploy.state.is_open() && !entry.is_recorded;
         while began.elapsed() < RECORD_TIMEOUT
             && context.deploys.get(&deploy.id).is_some_and(is_unrecorded)
         {
@@ -103,7 +147,7 @@ impl Deploys {
     /// Returns the open deploys and those since a time, newest first.
     pub fn list(&self, service: Option<&ServiceName>, since: Timestamp) -> Vec<Deploy> {
         let is_selected = |deploy: &Deploy| {
-            service.is_none_or(|name| *name == deploy.service)
+            service.is_none_or(|name| deploy.services().any(|own| own == name))
                 && (deploy.at >= since || deploy.state.is_open())
         };
         let select = |context: Arc<Context>| {

@@ -115,7 +115,9 @@ impl Context {
         let harm = history.harm(id)?;
         let undone = self.deploys.undone_at(harm.span(now())?.1);
         let is_dependent = harm.root.is_some() || incident.root.is_some();
-        if let Some(deploy) = undone.filter(|one| one.service == *service || is_dependent) {
+        if let Some(deploy) =
+            undone.filter(|one| one.services().any(|own| own == service) || is_dependent)
+        {
             self.publish(timeline::undone_deploy(&incident, &deploy, now()));
             return None;
         }

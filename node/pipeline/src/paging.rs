@@ -206,7 +206,8 @@ impl Context {
             BTreeSet::from_iter(lock(&paging.pager).incidents().map(|i| i.service.clone()));
         // For a proxy, the lookup reads the host.
         let until = tokio::time::Instant::now() + POLL_INTERVAL;
-        let mut held = Vec::from_iter(self.deploys.watched_dependents().into_iter().map(Some));
+        let held = [self.deploys.watched_dependents(), self.replaced_services()].concat();
+        let mut held = Vec::from_iter(held.into_iter().map(Some));
         for service in services {
             let window = Arc::clone(self).covering_window(service.clone());
             let window = tokio::time::timeout_at(until, window).await.ok().flatten();

@@ -4,9 +4,9 @@
 //! therefore also measures each window's duration, from when it first saw the window.
 
 use hale_consensus::Ledger;
-use hale_model::Timestamp;
 use hale_model::ledger::Window;
 use hale_model::sync::lock;
+use hale_model::{ServiceName, Timestamp};
 use hale_storage::data_dir::write_private;
 use hale_support::now;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,8 @@ pub struct Windows {
     /// When each window has lasted for its duration, by its ID.
     deadlines: Mutex<BTreeMap<String, Instant>>,
     saved: Mutex<BTreeSet<String>>,
+    /// The further services that the window of a deploy covers on this host, by its ID.
+    widened: Mutex<BTreeMap<String, BTreeSet<ServiceName>>>,
 }
 
 impl Windows {
@@ -38,6 +40,7 @@ impl Windows {
                     .collect(),
             ),
             saved: Mutex::new(expired),
+            widened: Mutex::default(),
             path,
         }
     }
@@ -65,13 +68,29 @@ impl Windows {
                 .into_iter()
                 .take(hale_consensus::ledger::limits::MAX_WINDOWS),
         );
+
+        let widened = lock(&self.widened);
+        for window in active.clone() {
+            let further = widened.get(&window.id).into_iter().flatten();
+            let further = further.filter(|name| window.service.as_ref() != Some(name));
+            active.extend(further.map(|name| Window {
+                service: Some(name.clone()),
+                ..window.clone()
+            }));
+        }
         active.sort_by_key(|window| window.started_at);
         active
+    }
+
+    /// Sets the further services that a window covers. The ledger knows only its first.
+    pub(crate) fn widen(&self, id: &str, services: BTreeSet<ServiceName>) {
+        lock(&self.widened).insert(id.into(), services);
     }
 
     /// Ends a window on this node, which needs no quorum.
     pub(crate) fn expire(&self, id: &str) {
         lock(&self.deadlines).insert(id.into(), Instant::now());
+        lock(&self.widened).remove(id);
     }
 
     /// Stores the expired windows in the background, if they have changed.

@@ -1,10 +1,11 @@
 metadata:
   name: deploy_undo
-  version: "1.0.0"
+  version: "1.1.0"
   summary: Take back all changes of a deploy that failed under `hale deploy`.
   description: >
     Hale starts this playbook in the name of the deploy's author. It restores the snapshot from before the deploy, and
-    makes the service load it. It does nothing unless that deploy has just failed.
+    makes the service load it. It does nothing unless that deploy has just failed, or someone has asked for the previous
+    release. If it fails, the rejected release does not return.
   tags: [restore, deploy]
   impact: change
   idempotent: true
@@ -34,12 +35,14 @@ pre_execution_checks:
   - { use: may_restore, when: checks.undo.has_changes }
 
 steps:
-  - { use: restore_and_load, when: checks.undo.has_changes }
+  - { use: restore_and_load, when: checks.undo.has_changes, fail_action: escalate }
   - name: start_again
-    type: service
+    type: services
     operation: restart
     when: "!checks.undo.has_changes"
+    names: ${service.name}
     timeout: 3m
+    fail_action: escalate
     reason: The deploy stopped the service, and failed before it changed anything.
   - name: restart_companions
     type: services
@@ -50,4 +53,4 @@ steps:
     fail_action: escalate
 
 verification:
-  - { use: service_is_healthy, retries: 60, retry_delay: 3s }
+  - { use: service_is_healthy, retries: 60, retry_delay: 3s, fail_action: escalate }

@@ -115,6 +115,7 @@ impl Site {
                 let response = self.send(role, node, method, &path, &json!({"unknown": 1}));
                 let is_allowed = match lowest {
                     "deployer" => *role == lowest || ROLES[..=rank].contains(&"operator"),
+                    _ if path == "/v1/whoami" => true,
                     _ => ROLES[..=rank].contains(&lowest),
                 };
                 assert_eq!(

@@ -221,3 +221,100 @@ fn a_pipeline_deploys_its_service_alone_and_overrides_no_setting() {
     assert_exit(as_ci("deploy end --service shop"), 7, "not ended within");
     assert_eq!(shop.prices(), "rate=(");
 }
+
+#[test]
+fn the_author_learns_before_the_command_whether_it_could_be_undone() {
+    let shop = Shop::start("");
+    let check: Value = shop
+        .cli("deploy --service shop --check --json")
+        .succeeded()
+        .json();
+    assert_eq!(
+        (&check["can_undo"], &check["obstacles"]),
+        (&json!(true), &json!([]))
+    );
+    assert_exit(
+        shop.cli("deploy --service shop --service other --check"),
+        1,
+        "no service",
+    );
+    assert_exit(
+        shop.cli("deploy --service shop --check -- true"),
+        2,
+        "--check",
+    );
+    assert_exit(
+        shop.cli("deploy --service shop --no-undo --undo true -- true"),
+        2,
+        "--no-undo",
+    );
+
+    shop.cli("freeze --reason audit").succeeded();
+    assert_exit(shop.cli("deploy --service shop --check"), 4, "frozen");
+    let marker = shop.scratch.text_path("ran");
+    let line = format!(
+        "deploy --service shop --require-undo --data-dir {} -- touch {marker}",
+        shop.node.data_dir().display()
+    );
+    assert_exit(hale(&Vec::from_iter(line.split(' '))), 4, "frozen");
+    assert!(!std::path::Path::new(&marker).exists());
+    assert_eq!(
+        shop.node.get("/v1/audit/entries?kind=deploy")["entries"],
+        json!([])
+    );
+}
+
+#[test]
+fn the_authors_own_undo_runs_only_for_a_release_and_is_verified() {
+    let shop = Shop::start("auto_revert = false\n");
+    let prices = shop.scratch.text_path("shop/app/prices.sh");
+    let undo = |name: &str, script: &str| {
+        shop.scratch.write(name, script);
+        format!("--undo /bin/sh<{}", shop.scratch.text_path(name))
+    };
+
+    let back = undo("back", &format!("echo rate=18 >{prices}; {}", shop.restart));
+    shop.deploy(&back, "false", 5);
+    assert_eq!(shop.prices(), "rate=19\n");
+
+    let bad = format!(
+        "echo 'rate=(' >prices.sh; timeout 2 {} || true",
+        shop.restart
+    );
+    let back = undo("back", &format!("echo rate=19 >{prices}; {}", shop.restart));
+    let undone = shop.deploy(&back, &bad, 5);
+    assert_eq!(
+        (&undone["undo_exit"], &undone["incident"]),
+        (&json!(0), &Value::Null)
+    );
+
+    let left = shop.deploy("--undo true", &bad, 6);
+    assert!(
+        left["obstacle"].to_string().contains("still fails"),
+        "{left}"
+    );
+}
+
+#[test]
+fn a_release_that_works_goes_back_on_request() {
+    let shop = Shop::start("");
+    shop.cli("deploy --service shop --check").succeeded();
+    assert_exit(
+        shop.cli("deploy undo --service shop"),
+        4,
+        "no snapshot of an earlier release",
+    );
+
+    shop.deploy("", &format!("echo rate=20 >prices.sh; {}", shop.restart), 0);
+    assert_exit(shop.cli("deploy undo --service shop"), 0, "succeeded");
+    assert_eq!(shop.prices(), "rate=19\n");
+
+    shop.deploy(
+        "--no-undo",
+        &format!("echo rate=21 >prices.sh; {}", shop.restart),
+        0,
+    );
+    assert_exit(shop.cli("deploy undo --service shop"), 4, "irreversible");
+    assert_eq!(shop.prices(), "rate=21\n");
+    shop.cli("audit verify").succeeded();
+}

@@ -1,6 +1,6 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
-from . import announced, companions, hour, quiet, second_time
+from . import announced, companions, hour, layouts, quiet, second_time
 from .administration import administration
 from .clients import (
     all_requests_fail_but_not_the_check,
@@ -54,6 +54,7 @@ ALL = [
     django_import_error,
     django_migration,
     *announced.ALL,
+    *layouts.ALL,
     second_cause_with_the_same_symptom,
     bad_release_during_database_maintenance,
     host_never_returns,

@@ -67,7 +67,8 @@ def expect_version(lab, host, commit):
 
 def expect_no_page(lab):
     lab.outlast_deadline(time.time() - 40)
-    lab.expect(not lab.receivers.pages(), "a page was sent")
+    pages = [hook for hook in lab.receivers.hooks() if hook.body["urgency"] == "page"]
+    lab.expect(not pages and not lab.receivers.pages(), "a page was sent")
 
 
 def latest(host):

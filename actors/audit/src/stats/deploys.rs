@@ -16,11 +16,20 @@ pub(super) struct Tally {
 impl Tally {
     pub(super) fn add(&mut self, deploy: Deploy) {
         use DeployState::{Expired, NotUndone, Undone, Works};
+        if deploy.is_return {
+            return;
+        }
+
         let (figures, state) = (&mut self.figures, deploy.state);
+        let is_unchanged = state == Undone && !deploy.has_undo();
         figures.total += u64::from(!state.is_open());
         figures.failed += u64::from(matches!(state, Undone | NotUndone));
-        figures.undone += u64::from(state == Undone);
+        figures.undone += u64::from(state == Undone && !is_unchanged);
+        figures.unchanged += u64::from(is_unchanged);
         figures.expired += u64::from(state == Expired);
+        if is_unchanged {
+            return;
+        }
 
         let place = (deploy.host, deploy.service);
         if let Some(at) = deploy.failed_at {

@@ -114,7 +114,10 @@ async fn reject(
     }
     // The test takes its options from the unit, which systemd has not read again yet.
     let has = |part| reverts.iter().any(|revert| revert.part == part);
-    if has(Part::Configuration) && !has(Part::Definition) {
+
+    // A failed test would bring the rejected release back, which the undo of a deploy never does.
+    let is_undo = (attempt.env.get(FACTS)).is_some_and(|all| all["restore"]["deploy"].is_string());
+    if has(Part::Configuration) && !has(Part::Definition) && !is_undo {
         Box::pin(validate(attempt)).await?;
     }
     Ok(())

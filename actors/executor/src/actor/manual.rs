@@ -261,7 +261,10 @@ pub(super) fn apply_reach(
     let reach = shared
         .survey(&setup.intent.plan, &setup.playbook, &setup.env)
         .reach(given);
-    if reach.beyond_service.is_some() {
+
+    // The window of a deploy keeps other runs from the services that its undo restarts.
+    let is_undo = setup.playbook.name.as_str() == hale_model::deploy::UNDO_PLAYBOOK;
+    if reach.beyond_service.is_some() && !is_undo {
         crate::plan::lease_host(&mut setup.intent.plan);
     }
     reach
@@ -290,7 +293,7 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         title: match manual.proposal {
             Some(_) => format!("{} proposed {}", manual.actor.name, playbook.name),
             None if playbook.name.as_str() == hale_model::deploy::UNDO_PLAYBOOK => {
-                format!("the failed deploy by {}", manual.actor.name)
+                format!("undo of a deploy, in the name of {}", manual.actor.name)
             }
             None => format!("{} started {} manually", manual.actor, playbook.name),
         },

@@ -91,7 +91,9 @@ impl Guards<'_> {
         {
             return first.unread_work.map_or(Ok(None), Err);
         }
-        if !self.may_wait() {
+        if !self.may_wait()
+            || self.undoes_a_hang() && !first.reports_recovery() && !first.awaits_response
+        {
             return Ok(None);
         }
 
@@ -100,6 +102,16 @@ impl Guards<'_> {
             None => Ok(Box::pin(self.new_cause()).await),
             verdict => Ok(verdict),
         }
+    }
+
+    /// Returns whether the run undoes a release that has had all its time to start. A server that
+    /// keeps replacing its hung workers would seem to make progress forever.
+    fn undoes_a_hang(&self) -> bool {
+        let (plan, store) = (&self.intent.plan, &self.tools.resources.known_good);
+        let deploy = plan.service.as_ref().and_then(|name| store.deploy(name));
+        let consent = deploy.and_then(|deploy| deploy.consent);
+        plan.playbook.as_str() == hale_model::deploy::UNDO_PLAYBOOK
+            && consent.is_some_and(|consent| consent.hangs)
     }
 
     /// Ends a restart that was decided during a deploy, before the deploy could be seen to fail.

@@ -5,7 +5,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `fuzz` | entry points for the fuzz targets |
-//! | `release` | whether a release that was just deployed works |
+//! | `release` | what a deploy needs to know before its steps, and after them |
 //! | `verdict` | whether a service works, for a person who is paged |
 //! | `recorder` | decides when a service's snapshot is taken |
 //! | `schemas` | the schemas of an SQL server |

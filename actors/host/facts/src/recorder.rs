@@ -119,7 +119,15 @@ impl Recorder {
 
     /// Does what is due, given the service's report. Returns whether the next step should follow
     /// within a second.
-    pub async fn step(&mut self, report: Report) -> bool {
+    pub async fn step(&mut self, mut report: Report) -> bool {
+        // A release may change answers on purpose, which casts doubt for minutes. The next deploy would
+        // have to wait for that long.
+        if self.store.is_proven(&self.service, now()) {
+            report
+                .findings
+                .retain(|one| one.is_confirmed || !one.source.is_inferred());
+        }
+
         // An announced deploy is good only when its watch has ended, and a change here may be why a
         // client fails.
         let is_held = report.is_amiss()

@@ -106,15 +106,13 @@ impl Tally {
         } else {
             0.0
         };
-        let failed = self.excess(before, [before.failed, self.failed - excused], 0.05, "fail");
-        failed.or_else(|| {
-            self.excess(
-                before,
-                [before.altered, self.altered],
-                0.5,
-                "are denied, not found or nearly empty",
-            )
-        })
+        self.excess(before, [before.failed, self.failed - excused], 0.05, "fail")
+    }
+
+    /// Describes how far more requests get another kind of answer than before, if they do.
+    pub fn more_refusals(&self, before: &Self) -> Option<String> {
+        let predicate = "are denied, not found or nearly empty";
+        self.excess(before, [before.altered, self.altered], 0.5, predicate)
     }
 
     /// Describes how far more requests are slow than before, if they are.

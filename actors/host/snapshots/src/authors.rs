@@ -1,13 +1,17 @@
 //! Finds an editor, a deploy or a package manager that is at work on some paths. This blocks.
 
+use crate::known_good::running::start_of;
 use crate::known_good::{self, Revert, Snapshot};
 use hale_host::proc::{self, Process};
 use hale_host::work::operator::scripts::{EDITORS, language, script_text};
 use hale_host::work::packages;
 use hale_host::{Optional, ReadError, files, path};
+use hale_model::Timestamp;
 use hale_model::change::Part;
+use hale_model::deploy::ID_VARIABLE;
 use hale_model::products::roles::is_system_unit;
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,10 +82,7 @@ pub fn on(
         )));
     }
     let node = std::process::id() as i32;
-    let above = std::iter::successors(Some(node), |pid| {
-        Some(proc::of(*pid).stat().ok()?.parent).filter(|parent| *parent > 0)
-    });
-    let exempt = Vec::from_iter(above.chain(own.iter().copied()));
+    let exempt = Vec::from_iter(lineage(node).chain(own.iter().copied()));
     for (process, line) in hale_host::proc::commands()? {
         if exempt.contains(&process.pid) || process.parent == node || !process.is_running() {
             continue;
@@ -112,6 +113,88 @@ pub fn on(
         .map(|path| path.join(".git/index.lock"))
         .find(|lock| path::is_file(lock));
     Ok(lock.map(|lock| format!("Git is at work: {} exists", lock.display())))
+}
+
+/// The steps of a deploy that have been reported as ended.
+#[derive(Debug, Clone)]
+pub struct Steps {
+    /// The ID of the deploy.
+    pub id: String,
+    /// When they began.
+    pub began_at: Timestamp,
+    /// Their exit code.
+    pub exit: u8,
+    /// The services' code.
+    pub paths: Vec<PathBuf>,
+    /// The services' processes, which the steps may have started.
+    pub pids: Vec<i32>,
+}
+
+impl Steps {
+    /// Describes a process of theirs that is still at work. `services` are the host's snapshots.
+    pub fn remainder(&self, services: &[Arc<Snapshot>]) -> Result<Option<String>, ReadError> {
+        let all = proc::commands()?;
+        let paths = Vec::from_iter(self.paths.iter().map(PathBuf::as_path));
+
+        // What waits for Hale's result, such as a module of Ansible, would otherwise be waited for.
+        let node = proc::own().stat()?;
+        let waiting = all.iter().filter(|(one, _)| one.name == node.name);
+        let exempt = waiting
+            .map(|(one, _)| one.pid)
+            .chain(self.pids.iter().copied());
+        let exempt = BTreeSet::from_iter(exempt.flat_map(lineage));
+
+        for (process, line) in &all {
+            let is_new = process.is_running() && start_of(process) >= self.began_at;
+            if !is_new || exempt.contains(&process.pid) || process.parent == node.pid {
+                continue;
+            }
+
+            // A person who looks into the failure, or another application, is no part of the deploy.
+            let is_foreign =
+                process.has_terminal || services.iter().any(|one| is_application(process, one));
+            let is_at_work = self.has_left(process, line, &paths).if_visible()? == Some(true)
+                && !self.is_supervised(process, services)
+                || !is_foreign
+                    && activity(process, line, &paths)
+                        .if_visible()?
+                        .flatten()
+                        .is_some();
+            if is_at_work && proc::is_on_host(process.pid) {
+                return Ok(Some(format!("`{}` (process {})", shown(line), process.pid)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether an application's supervisor has started a process, as pm2 does with the steps' variables.
+    fn is_supervised(&self, process: &Process, services: &[Arc<Snapshot>]) -> bool {
+        let mut ancestors = lineage(process.parent).filter_map(|pid| proc::of(pid).stat().ok());
+        let older = ancestors.find(|one| start_of(one) < self.began_at);
+        older.is_some_and(|older| services.iter().any(|one| is_application(&older, one)))
+    }
+
+    /// Returns whether a failed command has left a process behind that is no daemon.
+    fn has_left(&self, process: &Process, line: &str, paths: &[&Path]) -> Result<bool, ReadError> {
+        let program = files::name(line.split(' ').next().unwrap_or_default());
+        if self.exit == 0 || language(program).is_none() && !is_in(process, line, paths)? {
+            return Ok(false);
+        }
+
+        // `ssh` exits with 255 if its connection drops, and passes no variable on.
+        let marker = format!("{ID_VARIABLE}={}", self.id);
+        let may_be_cut_off = self.exit > 128 && !process.has_terminal;
+        let is_sign =
+            |one: &String| *one == marker || may_be_cut_off && one.starts_with("SSH_CONNECTION=");
+        Ok(proc::of(process.pid).environment()?.iter().any(is_sign))
+    }
+}
+
+/// Returns a process and its ancestors.
+fn lineage(pid: i32) -> impl Iterator<Item = i32> {
+    std::iter::successors(Some(pid), |pid| {
+        Some(proc::of(*pid).stat().ok()?.parent).filter(|parent| *parent > 0)
+    })
 }
 
 /// Returns the start of a command line. A cut before the redaction could hide a password's context.

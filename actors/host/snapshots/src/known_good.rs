@@ -30,11 +30,11 @@ pub use mask::Mask;
 pub use packages::{Obstacle, Package, PackageKeeper, apt};
 pub use revert::{Goal, Revert};
 pub use snapshot::{
-    Attributes, DataRole, File, Habits, Link, Mount, Origin, Place, Purpose, Snapshot,
+    Attributes, DataRole, File, Habits, Link, Mount, Origin, Place, Purpose, Snapshot, changed_at,
 };
 pub use sources::Sources;
 pub use store::objects::{DEFAULT_BUDGET_MIB, Objects};
-pub use store::{Announced, Bar, Rejections, Store};
+pub use store::{Announced, Bar, Consent, Rejections, Store};
 
 use std::time::Duration;
 

@@ -5,6 +5,7 @@ use super::state::text;
 use crate::proc::namespace::Network;
 use crate::proc::{self, net};
 use serde_json::Value;
+use std::path::PathBuf;
 
 /// A service of a Compose project.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +13,8 @@ pub struct Member {
     project: String,
     service: String,
     depends_on: Vec<String>,
+    /// The directory of its project's files.
+    pub directory: Option<PathBuf>,
 }
 
 impl Member {
@@ -35,6 +38,7 @@ impl Member {
             project: label("project")?.into(),
             service: label("service")?.into(),
             depends_on: names.map(str::to_owned).collect(),
+            directory: label("project.working_dir").map(PathBuf::from),
         })
     }
 

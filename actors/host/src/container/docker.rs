@@ -12,12 +12,15 @@ use serde_json::Value;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
 
 const SOCKET: &str = "/run/docker.sock";
 const TIMEOUT: Duration = Duration::from_secs(6);
 /// A stop waits for the container.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The same for the transfer of an image.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
 /// The length of the header that precedes each part of a multiplexed log.
 const FRAME_HEADER_BYTES: usize = 8;
 /// From this release on, the daemon remembers a log's size and misses a cut (moby/moby#45728).
@@ -73,26 +76,73 @@ pub(super) async fn send(method: &str, resource: &str, json: &str) -> Result<Vec
     } else {
         CHANGE_TIMEOUT
     };
+    let head = head(method, resource, "application/json", json.len() as u64);
+    let response = exchange(limit, |mut stream| async move {
+        stream.write_all((head + json).as_bytes()).await?;
+        read_rest(stream).await
+    });
+    body(&response.await?).map(<[u8]>::to_vec)
+}
+
+/// Writes the body of a response to a file.
+pub(super) async fn download(resource: &str, file: std::fs::File) -> Result<(), ReadError> {
+    let request = head("GET", resource, "application/json", 0);
+    let response = exchange(TRANSFER_TIMEOUT, |mut stream| async move {
+        stream.write_all(request.as_bytes()).await?;
+        let (mut stream, mut head) = (BufReader::new(stream), vec![]);
+        while !head.ends_with(b"\r\n\r\n") && stream.read_until(b'\n', &mut head).await? > 0 {}
+
+        let mut file = tokio::fs::File::from_std(file);
+        tokio::io::copy_buf(&mut stream, &mut file).await?;
+        file.flush().await.map(|()| head)
+    });
+    body(&Box::pin(response).await?).map(drop)
+}
+
+/// Posts an archive.
+pub(super) async fn upload(resource: &str, file: std::fs::File) -> Result<(), ReadError> {
+    let response = exchange(TRANSFER_TIMEOUT, |mut stream| async move {
+        let request = head(
+            "POST",
+            resource,
+            "application/x-tar",
+            file.metadata()?.len(),
+        );
+        stream.write_all(request.as_bytes()).await?;
+        tokio::io::copy(&mut tokio::fs::File::from_std(file), &mut stream).await?;
+        read_rest(stream).await
+    });
+    body(&Box::pin(response).await?).map(drop)
+}
+
+/// With HTTP/1.0, the body of the response is not chunked and ends with the connection.
+fn head(method: &str, resource: &str, kind: &str, length: u64) -> String {
+    format!(
+        "{method} {resource} HTTP/1.0\r\nHost: docker\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\n\r\n"
+    )
+}
+
+async fn read_rest(stream: UnixStream) -> std::io::Result<Vec<u8>> {
+    let mut response = vec![];
+    let mut bounded = stream.take(MAX_RESPONSE_BYTES as u64);
+    bounded.read_to_end(&mut response).await?;
+    Ok(response)
+}
+
+/// Uses one connection to the daemon.
+async fn exchange<F: Future<Output = std::io::Result<Vec<u8>>>>(
+    limit: Duration,
+    talk: impl FnOnce(UnixStream) -> F,
+) -> Result<Vec<u8>, ReadError> {
     if !blocking(is_serving).await?? {
         return Err(ReadError::Absent("Docker is not running".into()));
     }
-    // With HTTP/1.0, the body is not chunked and ends with the connection.
-    let request = format!(
-        "{method} {resource} HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",
-        json.len()
-    );
-    let exchange = async {
-        let mut stream = path::connect(SOCKET).await?;
-        stream.write_all(request.as_bytes()).await?;
-        let mut response = vec![];
-        let mut bounded = stream.take(MAX_RESPONSE_BYTES as u64);
-        bounded.read_to_end(&mut response).await?;
-        Ok::<_, std::io::Error>(response)
-    };
+
+    let talk = async { talk(path::connect(SOCKET).await?).await };
     let late = || format!("Docker did not respond within {} s", limit.as_secs());
-    let response = tokio::time::timeout(limit, exchange).await;
+    let response = tokio::time::timeout(limit, talk).await;
     let response = response.map_err(|_| ReadError::TimedOut(late()))?;
-    body(&response.map_err(|e| ReadError::io(SOCKET, &e))?).map(<[u8]>::to_vec)
+    response.map_err(|e| ReadError::io(SOCKET, &e))
 }
 
 /// Returns the body of a successful response.

@@ -18,6 +18,8 @@ const MAX_KEPT_BYTES: u64 = 1_000_000_000;
 
 /// The label with the tag that follows the container's image.
 const TAG: &str = "hale.tag";
+/// The label with the name under which the image has worked, for a container that Hale creates by its ID.
+const NAME: &str = "hale.image";
 
 /// The request that creates the new container.
 pub struct Replacement {
@@ -26,17 +28,46 @@ pub struct Replacement {
     request: Value,
 }
 
-async fn get(resource: String) -> Result<Value, ReadError> {
+pub(super) async fn get(resource: String) -> Result<Value, ReadError> {
     json(&send("GET", &resource, "").await?)
 }
 
-async fn post(resource: String, body: &str) -> Result<(), ReadError> {
+pub(super) async fn post(resource: String, body: &str) -> Result<(), ReadError> {
     Box::pin(send("POST", &resource, body)).await.map(drop)
 }
 
-async fn remove(container: &str) -> Result<(), ReadError> {
+pub(super) async fn remove(container: &str) -> Result<(), ReadError> {
     let removed = Box::pin(send("DELETE", &format!("/containers/{container}"), "")).await;
     removed.optional().map(drop)
+}
+
+/// Returns the name of the image in a container's `Config`.
+pub(super) fn image_name(config: &Value) -> &str {
+    let given = text(&config["Image"]).unwrap_or_default();
+    let label = text(&config["Labels"][NAME]).filter(|_| given.starts_with("sha256:"));
+    label.unwrap_or(given)
+}
+
+/// Creates a container that was removed, from its earlier inspection. It does not start it.
+pub(super) async fn create_again(name: &str, inspected: &Value) -> Result<(), ReadError> {
+    let id = text(&inspected["Image"]).unwrap_or_default();
+    let image = get(format!("/images/{id}/json")).await?;
+    let sources = Sources {
+        container: inspected,
+        stored: &Value::Null,
+        image: &image,
+        target: &image,
+        known: None,
+    };
+    let mut request = sources.request()?;
+
+    // A pull may have given the tag to another image.
+    let tag = image_name(&inspected["Config"]);
+    match is_tag(tag) && Image::inspect(tag).await.is_ok_and(|named| named.id == id) {
+        true => request["Image"] = tag.into(),
+        false => request["Labels"][NAME] = tag.into(),
+    }
+    Box::pin(create(name, request)).await
 }
 
 impl Replacement {
@@ -95,6 +126,8 @@ impl Replacement {
                 "the service names its container by an ID, which would change".into(),
             ));
         }
+
+        plan.request["Labels"][NAME] = tag.filter(|_| known.is_some()).unwrap_or("").into();
 
         // A tag that both versions had, such as `latest`, would bring the rejected one back.
         let config = &plan.current["Config"];
@@ -161,13 +194,15 @@ async fn create(name: &str, mut request: Value) -> Result<(), ReadError> {
     Ok(())
 }
 
+/// An image can set any label, and a digest cannot move.
+fn is_tag(name: &str) -> bool {
+    let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"._-/:".contains(&b);
+    name.bytes().all(is_plain) && !name.starts_with("sha256:")
+}
+
 /// Gives a tag to another image, unless it names a newer one than `from` by now.
 async fn move_tag(tag: &str, from: &Value, to: &str) -> Result<(), ReadError> {
-    // An image can set any label, and a digest cannot move.
-    let is_plain = tag
-        .bytes()
-        .all(|b| b.is_ascii_alphanumeric() || b"._-/:".contains(&b));
-    if !is_plain || tag.starts_with("sha256:") {
+    if !is_tag(tag) {
         return Ok(());
     }
 

@@ -229,7 +229,7 @@ impl Container {
         let (state, config) = (&inspected["State"], &inspected["Config"]);
         let policy = &inspected["HostConfig"]["RestartPolicy"];
         let time = |key: &str| text(&state[key]).and_then(|t| t.parse::<Timestamp>().ok());
-        let image = text(&config["Image"]).unwrap_or_default();
+        let image = super::replacement::image_name(config);
         let image_id = text(&inspected["Image"]).unwrap_or_default();
         let is_json_log = inspected["HostConfig"]["LogConfig"]["Type"] == "json-file";
         let log_path = text(&inspected["LogPath"]).filter(|_| is_json_log);

@@ -24,6 +24,15 @@ pub struct Permission {
     pub role: Role,
     /// The scope.
     pub reach: Reach,
+    /// Whether a deployer may call it too, although that role includes no other.
+    pub is_for_deployers: bool,
+}
+
+impl Permission {
+    /// Returns whether a role may call the route.
+    pub fn admits(self, role: Role) -> bool {
+        role.includes(self.role) || self.is_for_deployers && role == Role::Deployer
+    }
 }
 
 impl Route {

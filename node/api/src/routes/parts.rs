@@ -195,6 +195,7 @@ impl Builder {
             about: "",
             access: Access::Token,
             permission: Permission {
+                is_for_deployers: false,
                 role: Role::Admin,
                 reach: Reach::Cluster,
             },
@@ -229,7 +230,13 @@ impl Builder {
 
     /// Sets the route's permission. Without this, it needs an admin of the whole cluster.
     pub(super) fn needs(mut self, role: Role, reach: Reach) -> Self {
-        self.0.permission = Permission { role, reach };
+        (self.0.permission.role, self.0.permission.reach) = (role, reach);
+        self
+    }
+
+    /// Lets a deployer call it too.
+    pub(super) fn for_deployers(mut self) -> Self {
+        self.0.permission.is_for_deployers = true;
         self
     }
 

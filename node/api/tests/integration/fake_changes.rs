@@ -52,6 +52,20 @@ impl hale_api::DeployBackend for crate::fake::Fake {
         deploy(host)
     }
 
+    async fn check_deploy(
+        &self,
+        host: hale_model::HostName,
+        request: hale_api::BeginDeployRequest,
+    ) -> hale_api::Reply<hale_model::deploy::DeployCheck> {
+        Ok(hale_model::deploy::DeployCheck {
+            host,
+            services: request.services(),
+            can_undo: true,
+            obstacles: vec![],
+            warnings: vec![],
+        })
+    }
+
     async fn follow_deploy(
         &self,
         host: hale_model::HostName,

@@ -75,7 +75,7 @@ async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
         let body = route
             .body
             .map_or("", |b| crate::body_for(&(b.schema_name)()));
-        let needed = route.permission.role;
+        let needed = route.permission;
         for role in Role::ALL {
             let response = internal
                 .acting(Some(caller(role)))
@@ -83,7 +83,7 @@ async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
                 .await;
             assert_eq!(
                 response.status,
-                if role.includes(needed) { 200 } else { 403 },
+                if needed.admits(role) { 200 } else { 403 },
                 "{role} {method} {path}"
             );
         }
@@ -93,7 +93,7 @@ async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
             .await;
         assert_eq!(
             anonymous.status == 403,
-            method != "GET" && !Role::Viewer.includes(needed),
+            method != "GET" && !Role::Viewer.includes(needed.role),
             "{method} {path}"
         );
     }

@@ -90,7 +90,13 @@ impl Client {
         let (addr, token, proxy) = match addr {
             Some(addr) => (addr, String::new(), Proxy::FromEnvironment),
             None => {
-                let known = announced(&globals.data_dir())?;
+                let known = announced(&globals.data_dir()).or_else(|error| {
+                    // An account cannot read the data directory of root's node, and has its own token.
+                    let is_wanted = globals.token.is_some() && globals.data_dir.is_none();
+                    let addr = super::packaged::local_address().filter(|_| is_wanted);
+                    let (addr, token) = (addr.ok_or(error)?.to_string(), String::new());
+                    Ok::<_, CliError>(Announced { addr, token })
+                })?;
                 (base_url(&known.addr), known.token, Proxy::None)
             }
         };

@@ -1,14 +1,17 @@
 //! `hale deploy`: runs a deploy's command, or marks its beginning and end, and reports the result.
 
+mod args;
 mod report;
 
+pub(crate) use args::DeployArgs;
+
 use super::out::{Out, Style};
-use super::{CliError, Client, Exit, Globals, operator};
-use clap::{Args, Subcommand};
+use super::{CliError, Client, Exit, Globals};
+use args::{EndArgs, Step};
 use hale_api::{BeginDeployRequest, FollowDeployRequest};
-use hale_model::deploy::{Deploy, MAX_PERIOD};
-use hale_model::duration::ConfigDuration;
-use hale_model::{HostName, ServiceName};
+use hale_model::HostName;
+use hale_model::deploy::{Deploy, ID_VARIABLE};
+use serde::de::DeserializeOwned;
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::process::{ExitCode, Stdio};
@@ -21,201 +24,98 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a snapshot, a leader or a node that restarts may take.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(90);
 
-#[derive(Debug, Args)]
-#[command(
-    args_conflicts_with_subcommands = true,
-    subcommand_negates_reqs = true,
-    after_help = "\
-Examples:
-  hale deploy --service shop -- ./deploy.sh v42
-  hale deploy --service shop --no-undo --watch 5m -- ./migrate-and-deploy.sh
-  hale deploy --service shop --host web-1 -- ssh web-1 ./deploy.sh v42
-
-The command runs here, with your rights and without a shell. It gets this process's input, output
-and signals; with --json, its output goes to standard error. If it fails, so does the deploy.
-
-Exit codes:
-  0  the release works
-  5  it failed, and was undone
-  6  it failed, and could not be undone
-  7  the deploy expired, and was not undone
-With 1 to 4, the command has not run, or the message says that the result is unknown."
-)]
-pub(crate) struct DeployArgs {
-    #[command(subcommand)]
-    step: Option<Step>,
-    #[command(flatten)]
-    begin: Option<BeginArgs>,
-    /// The program and its arguments
-    #[arg(value_name = "PROGRAM", required = true, last = true)]
-    command: Vec<OsString>,
-}
-
-#[derive(Debug, Subcommand)]
-enum Step {
-    /// Begin a deploy whose steps you run yourself
-    #[command(after_help = "\
-Examples:
-  hale deploy begin --service shop
-  hale deploy begin --service shop --host web-1 --timeout 30m --json | jq -r .id
-
-Hale holds the service's repairs and pages until `hale deploy end`, or until the deploy expires.")]
-    Begin(BeginArgs),
-    /// End the steps of a deploy, and wait for its result
-    #[command(after_help = "\
-Examples:
-  hale deploy end --service shop
-  hale deploy end --service shop --host web-1 --failed
-
-The exit codes are those of `hale deploy`.")]
-    End(EndArgs),
-}
-
-#[derive(Debug, Args)]
-struct BeginArgs {
-    /// Service to deploy
-    #[arg(long, value_name = "NAME")]
-    service: ServiceName,
-    /// Host of the service [default: the node's host]
-    #[arg(long, value_name = "NAME")]
-    host: Option<HostName>,
-    /// How long the release must work after its start [default: 1m]
-    #[arg(long, value_name = "DURATION", value_parser = seconds)]
-    watch: Option<u64>,
-    /// How long the release may take to respond [default: 5m]
-    #[arg(long, value_name = "DURATION", value_parser = seconds)]
-    start_timeout: Option<u64>,
-    /// Time for the steps, after which the deploy expires [default: 1h, or 15m for `begin`]
-    #[arg(long, value_name = "DURATION", value_parser = seconds)]
-    timeout: Option<u64>,
-    /// Never go back beyond this release unattended, as for a migration or a security fix
-    #[arg(long)]
-    no_undo: bool,
-    /// Deploy even if the service fails or has no snapshot; Hale then undoes nothing
-    #[arg(long)]
-    force: bool,
-    /// Commit or version to record [default: that of the service's Git checkout]
-    #[arg(long, value_name = "TEXT")]
-    commit: Option<String>,
-    /// Name to record beside the authenticated one [default: your user name]
-    #[arg(long, value_name = "NAME")]
-    by: Option<String>,
-}
-
-#[derive(Debug, Args)]
-struct EndArgs {
-    /// Service that was deployed
-    #[arg(long, value_name = "NAME")]
-    service: ServiceName,
-    /// Host of the service [default: the node's host]
-    #[arg(long, value_name = "NAME")]
-    host: Option<HostName>,
-    /// Deploy to end [default: your open deploy of the service]
-    #[arg(long, value_name = "ID")]
-    id: Option<String>,
-    /// Report that a step has failed, so that Hale undoes the others
-    #[arg(long)]
-    failed: bool,
-}
-
-fn seconds(text: &str) -> Result<u64, String> {
-    let ConfigDuration(period) = text.parse().map_err(|e| format!("{e}"))?;
-    match (Duration::from_secs(1)..=MAX_PERIOD).contains(&period) {
-        true => Ok(period.as_secs()),
-        false => Err("must be from 1s to 6h".into()),
-    }
-}
-
 pub(super) async fn run(args: DeployArgs, globals: &Globals, out: &Out) -> Exit {
-    match (args.step, args.begin) {
-        (Some(Step::Begin(args)), _) => {
-            let deploy = begin(args, false, globals, out).await?;
-            out.value(&deploy)?;
-            let Deploy {
-                id,
-                service,
-                host,
-                expires_at,
-                ..
-            } = deploy;
+    let missing = || CliError::usage("--service is missing", "hale deploy --help");
+    let options = match args.step {
+        None => args
+            .begin
+            .and_then(args::BeginArgs::request)
+            .ok_or_else(missing)?,
+        Some(Step::Begin(args)) => {
+            return begin_steps(args.request().ok_or_else(missing)?, globals, out).await;
+        }
+        Some(Step::End(args)) => return end_steps(args, globals, out).await,
+        Some(Step::Undo(args)) => {
+            let deploy = begin(&args.request().ok_or_else(missing)?, globals, out).await?;
+            return await_result(about(&deploy, None), None, 0, globals, out).await;
+        }
+    };
 
-            out.done(
-                Style::Good,
-                "Began",
-                &format!(
-                    "the deploy {id} of {service} on {host}, which expires {}",
-                    super::out::until(expires_at)
-                ),
-            )?;
-            out.hint(&format!(
-                "End it with `hale deploy end --service {service} --host {host}`."
-            ))?;
-            Ok(ExitCode::SUCCESS)
-        }
-        (
-            Some(Step::End(EndArgs {
-                service,
-                host,
-                id,
-                failed,
-            })),
-            _,
-        ) => {
-            let request = FollowDeployRequest {
-                host,
-                service,
-                id,
-                exit: Some(failed.into()),
-            };
-            let deploy = poll_patiently(&request, globals, out).await?;
-            await_result(about(&deploy, None), 0, globals, out).await
-        }
-        (None, Some(options)) => {
-            let begun = begin(options, true, globals, out).await;
-            let deploy = begun.inspect_err(|_| out.warn("the command was not run"))?;
-            let exit = run_command(&args.command, &deploy, globals, out).await;
-            await_result(
-                about(&deploy, Some(exit)),
-                deploy.warnings.len(),
-                globals,
-                out,
-            )
-            .await
-        }
-        (None, None) => Err(CliError::usage(
-            "--service is missing",
-            "hale deploy --help",
-        )),
+    let request = BeginDeployRequest {
+        is_polled: true,
+        has_undo_command: args.undo.is_some(),
+        ..options
+    };
+    if args.check {
+        let check = post_when_ready("/v1/deploys/check", &request, globals, out).await?;
+        return report::print_check(&check, args.undo.is_some(), out);
     }
+
+    let begun = begin(&request, globals, out).await;
+    let deploy = begun.inspect_err(|_| out.warn("the command was not run"))?;
+    let exit = run_command(&args.command, &deploy, globals, out).await;
+    let shown = deploy.warnings.len();
+    await_result(about(&deploy, Some(exit)), args.undo, shown, globals, out).await
+}
+
+async fn begin_steps(request: BeginDeployRequest, globals: &Globals, out: &Out) -> Exit {
+    let deploy = begin(&request, globals, out).await?;
+    out.value(&deploy)?;
+
+    let Deploy {
+        id, service, host, ..
+    } = &deploy;
+    let expiry = super::out::until(deploy.expires_at);
+    let object = format!("the deploy {id} of {service} on {host}, which expires {expiry}");
+    out.done(Style::Good, "Began", &object)?;
+    out.hint(&format!(
+        "End it with `hale deploy end --service {service} --host {host}`."
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn end_steps(args: EndArgs, globals: &Globals, out: &Out) -> Exit {
+    let missing = || CliError::usage("--service is missing", "hale deploy end --help");
+    let request = FollowDeployRequest {
+        host: args.host,
+        service: args.service.into_iter().next().ok_or_else(missing)?,
+        id: args.id,
+        exit: Some(args.failed.into()),
+        has_undo_command: args.undo.is_some(),
+        undo_exit: None,
+    };
+    let deploy = poll_patiently(&request, globals, out).await?;
+    let request = FollowDeployRequest {
+        service: request.service,
+        ..about(&deploy, None)
+    };
+    await_result(request, args.undo, 0, globals, out).await
 }
 
 async fn begin(
-    args: BeginArgs,
-    is_polled: bool,
+    request: &BeginDeployRequest,
     globals: &Globals,
     out: &Out,
 ) -> Result<Deploy, CliError> {
-    let request = BeginDeployRequest {
-        host: args.host,
-        service: args.service,
-        by: operator(args.by),
-        commit: args.commit,
-        no_undo: args.no_undo,
-        force: args.force,
-        is_polled,
-        timeout_seconds: args.timeout,
-        start_timeout_seconds: args.start_timeout,
-        watch_seconds: args.watch,
-    };
-    let send = async || Client::new(globals)?.post("/v1/deploys", &request).await;
-    let deploy = retry(
+    let deploy: Deploy = post_when_ready("/v1/deploys", request, globals, out).await?;
+    deploy.warnings.iter().for_each(|warning| out.warn(warning));
+    Ok(deploy)
+}
+
+/// Repeats a request while the service starts, or its snapshot is being taken.
+async fn post_when_ready<T: DeserializeOwned>(
+    path: &str,
+    request: &BeginDeployRequest,
+    globals: &Globals,
+    out: &Out,
+) -> Result<T, CliError> {
+    let send = async || Client::new(globals)?.post(path, request).await;
+    retry(
         send,
         |error| matches!(error, CliError::Api { status: 503, .. }),
         out,
     )
-    .await?;
-    deploy.warnings.iter().for_each(|warning| out.warn(warning));
-    Ok(deploy)
+    .await
 }
 
 /// Runs the command, and returns its exit code as a shell would.
@@ -232,8 +132,10 @@ async fn run_command(argv: &[OsString], deploy: &Deploy, globals: &Globals, out:
             let _ = poll(&about(deploy, None), globals).await;
         }
     };
+
+    let variables = [(ID_VARIABLE, deploy.id.as_str())];
     let ended = tokio::select! {
-        ended = hale_host::foreground::run(argv, output) => ended,
+        ended = hale_host::foreground::run(argv, &variables, output) => ended,
         never = heartbeats => never,
     };
     ended.unwrap_or_else(|error| {
@@ -250,40 +152,63 @@ async fn run_command(argv: &[OsString], deploy: &Deploy, globals: &Globals, out:
     })
 }
 
-/// Polls until there is a result, and prints it without the first `shown` warnings.
+/// Polls until there is a result, and prints it without the first `shown` warnings. It runs the shell
+/// command `undo` when the node asks for that.
 async fn await_result(
     mut request: FollowDeployRequest,
+    mut undo: Option<String>,
     shown: usize,
     globals: &Globals,
     out: &Out,
 ) -> Exit {
+    let deploy = loop {
+        let deploy = await_turn(&mut request, undo.is_some(), globals, out).await?;
+        let Some(command) = undo.take().filter(|_| deploy.awaits_undo_command) else {
+            break deploy;
+        };
+
+        out.note("the release has failed; running the undo command");
+        let argv = ["/bin/sh", "-c", &command].map(OsString::from);
+        request.undo_exit = Some(run_command(&argv, &deploy, globals, out).await);
+    };
+
+    // A closed pipe must not turn a failed deploy into a success.
+    let _ = report::print(&deploy, shown, out);
+    Ok(report::exit_code(&deploy))
+}
+
+/// Polls until there is a result, or the node waits for the undo command that this process has.
+async fn await_turn(
+    request: &mut FollowDeployRequest,
+    has_undo_command: bool,
+    globals: &Globals,
+    out: &Out,
+) -> Result<Deploy, CliError> {
     let mut progress = report::Progress::new(out);
     let result = async {
         loop {
-            let deploy = poll_patiently(&request, globals, out).await?;
-            if !deploy.state.is_open() {
+            let deploy = poll_patiently(request, globals, out).await?;
+            if !deploy.state.is_open() || deploy.awaits_undo_command && has_undo_command {
                 return Ok(deploy);
             }
             progress.show(&deploy);
-            request.exit = None;
+            (request.exit, request.undo_exit) = (None, None);
             sleep(POLL_INTERVAL).await;
         }
     };
     let result = tokio::select! {
         result = result => result,
-        () = crate::demo::shutdown_signal() => Err(CliError::failure("interrupted; the node continues without this process", "hale changes")),
+        () = crate::demo::shutdown_signal() => Err(CliError::failure("interrupted; the node continues without this process", "run the command above")),
     };
     drop(progress);
 
-    let deploy = result.inspect_err(|_| {
-        let (id, service) = (request.id.unwrap_or_default(), request.service);
+    result.inspect_err(|_| {
+        let (id, service) = (request.id.as_deref().unwrap_or_default(), &request.service);
         let host = request.host.as_ref().map_or("", HostName::as_str);
         let failed = if request.exit > Some(0) { " --failed" } else { "" };
-        out.warn(&format!("the result is unknown; `hale deploy end --service {service} --host {host} --id {id}{failed}` waits for it"));
-    })?;
-    // A closed pipe must not turn a failed deploy into a success.
-    let _ = report::print(&deploy, shown, out);
-    Ok(report::exit_code(deploy.state))
+        let undo = if has_undo_command { " --undo COMMAND" } else { "" };
+        out.warn(&format!("the result is unknown; `hale deploy end --service {service} --host {host} --id {id}{failed}{undo}` waits for it"));
+    })
 }
 
 fn about(deploy: &Deploy, exit: Option<u8>) -> FollowDeployRequest {
@@ -292,6 +217,8 @@ fn about(deploy: &Deploy, exit: Option<u8>) -> FollowDeployRequest {
         service: deploy.service.clone(),
         id: Some(deploy.id.clone()),
         exit,
+        has_undo_command: false,
+        undo_exit: None,
     }
 }
 
@@ -317,11 +244,11 @@ async fn poll_patiently(
     retry(async || poll(request, globals).await, may_pass, out).await
 }
 
-async fn retry(
-    send: impl AsyncFn() -> Result<Deploy, CliError>,
+async fn retry<T>(
+    send: impl AsyncFn() -> Result<T, CliError>,
     may_pass: fn(&CliError) -> bool,
     out: &Out,
-) -> Result<Deploy, CliError> {
+) -> Result<T, CliError> {
     let (began, mut is_first) = (Instant::now(), true);
     loop {
         match send().await {

@@ -4,6 +4,7 @@
 use super::args::Globals;
 use super::config::DEFAULT_FILE;
 use hale_config::Config;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 pub(super) const UNIT: &str = "hale.service";
@@ -22,6 +23,20 @@ pub(super) fn data_dir() -> Option<PathBuf> {
         let environment = std::fs::read_to_string(ENVIRONMENT_FILE).unwrap_or_default();
         (data_dir_in(&environment).or(configured)).unwrap_or_else(|| DEFAULT_DATA_DIR.into())
     })
+}
+
+/// Returns the API's address on this host, if root listens there. Any account could take a free port,
+/// and would get the caller's token.
+pub(super) fn local_address() -> Option<SocketAddr> {
+    let config = Config::read(Path::new(DEFAULT_FILE)).unwrap_or_default();
+    let mut address = config.node.listen;
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+
+    let listeners = hale_host::proc::net::listeners_on(address.port()).ok()?;
+    let is_roots = !listeners.is_empty() && listeners.iter().all(|one| one.uid == 0);
+    (is_roots && address.ip().is_loopback()).then_some(address)
 }
 
 /// Returns the directory that an environment file sets. The last assignment counts (systemd.exec(5)).
@@ -59,7 +74,7 @@ pub(super) fn next_without_node(dir: &Path) -> String {
         None => "start one with `hale node`, or select one with --data-dir, or with --addr and --token".into(),
         Some(own) if own == dir => "start it with `systemctl enable --now hale`, or join a cluster with `hale join --systemd`".into(),
         Some(own) if rustix::process::geteuid().is_root() => format!("select the node of {UNIT} with `--data-dir {}`", own.display()),
-        Some(_) => "run the command with sudo, or with --addr and a token in HALE_TOKEN".into(),
+        Some(_) => "run the command with sudo, or with a token in HALE_TOKEN; add --addr unless the node runs on its usual port".into(),
     }
 }
 

@@ -147,9 +147,10 @@ fn print_deploys(f: &hale_model::stats::DeployFigures, out: &Out) -> Result<(), 
     out.fact(
         "deploys",
         &format!(
-            "{} undone, {} not undone, {} expired",
+            "{} undone, {} not undone, {} failed without a change, {} expired",
             count(f.undone),
-            count(f.failed.saturating_sub(f.undone)),
+            count(f.failed.saturating_sub(f.undone + f.unchanged)),
+            count(f.unchanged),
             count(f.expired)
         ),
     )?;

@@ -36,6 +36,10 @@ pub struct Discovery {
     pub(crate) system_log: Option<Value>,
     /// The services that the last scan has found disabled or removed.
     pub(super) retired: BTreeSet<String>,
+    /// The services that are being deployed. Their containers may be gone for a long time.
+    pub(super) deploying: BTreeSet<String>,
+    /// The services that a deploy has replaced with others, and stopped.
+    pub(super) replaced: BTreeSet<String>,
     /// What was skipped or could not be seen.
     notes: Vec<String>,
     /// The result of the last inspection, while it need not be repeated.
@@ -103,6 +107,7 @@ impl Discovery {
         let before = self.inventory.clone();
         self.inventory.note_boot(now());
         self.scan_host(configured);
+        self.inventory.forget_stopped(&self.replaced);
 
         // What a shutdown stops was neither removed nor taken down.
         if self.inventory != before && boot::phase() == Phase::Stopping {
@@ -218,7 +223,8 @@ impl Discovery {
         taken.extend(others.iter().map(ToString::to_string));
         let is_taken = |name: &str| taken.iter().any(|other| other == name);
         let delay = configured.telemetry.forget_after.0;
-        let is_missed = |name: &str| self.inventory.reboot.concerns(name);
+        let is_missed =
+            |name: &str| self.inventory.reboot.concerns(name) || self.deploying.contains(name);
         let mut notes = self
             .engines
             .scan(&mut known, is_taken, is_missed, delay, now());

@@ -49,7 +49,9 @@ impl Node {
     }
 
     async fn rediscover(&self, source: &mut ConfigSource) {
-        let mut next = source.clone();
+        let (mut next, deploys) = (source.clone(), self.pipeline.deploys());
+        (next.discovery.deploying, next.discovery.replaced) =
+            (deploys.services(), deploys.replaced());
         let scanned = tokio::task::spawn_blocking(move || (next.rediscover(), next));
         if let Ok((config, next)) = scanned.await {
             *source = next;

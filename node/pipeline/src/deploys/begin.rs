@@ -1,53 +1,25 @@
-//! Begins a deploy, once the service works and its snapshot is current.
+//! Begins a deploy, once its services work and their snapshots are current.
 
-use super::book::{Before, Entry};
+use super::entry::{Before, Entry, Findings};
+use super::readiness::{Readiness, in_progress};
 use crate::Context;
-use hale_api::{BeginDeployRequest, Code, Problem, Reply};
-use hale_facts::facts::snapshots;
-use hale_facts::release;
-use hale_host::ReadError;
+use hale_api::{BeginDeployRequest, Problem, Reply};
+use hale_facts::release::{self, topology::Topology};
 use hale_model::access::Actor;
-use hale_model::change::{Part, State};
 use hale_model::deploy::{DEPLOY_SCHEMA, Deploy, DeployState};
-use hale_model::{Digest, ServiceName, human, redact};
+use hale_model::{Digest, ServiceName, redact};
 use hale_support::now;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long one request waits for the service and its snapshot.
-const READY_TIMEOUT: Duration = Duration::from_secs(10);
-/// A service that fails for this long is refused.
-const FAILURE_PERIOD: Duration = Duration::from_secs(3);
 const DEFAULT_WATCH_SECONDS: u64 = 60;
 const DEFAULT_START_SECONDS: u64 = 300;
 /// Without polls, only this limit ends the hold on the pages of a pipeline that has died.
 const DEFAULT_UNPOLLED_SECONDS: u64 = 900;
 const DEFAULT_POLLED_SECONDS: u64 = 3600;
-const MAX_EARLIER_CHANGES: usize = 5;
-
-/// The state of a service before a deploy.
-#[derive(Default)]
-struct Readiness {
-    failure: Option<String>,
-    /// Why its snapshot is not that of the version that runs.
-    gap: Option<String>,
-    /// The changes that it has not loaded.
-    pending: Vec<String>,
-    latency: Duration,
-}
-
-fn in_progress(open: &Deploy) -> Problem {
-    let Deploy {
-        service, host, id, ..
-    } = open;
-    Problem::refused(
-        format!(
-            "{} has been deploying {service} on {host} since {} ({id})",
-            open.author(),
-            human::utc(open.started_at)
-        ),
-        format!("wait for its result, or abandon it with `hale maintenance end {id}`"),
-    )
-}
+/// The API ends a request after 30 s, and must not do so while the deploy is being recorded.
+const PREPARATION_TIMEOUT: Duration = Duration::from_secs(24);
 
 impl Context {
     pub(super) async fn begin_deploy(
@@ -55,80 +27,119 @@ impl Context {
         actor: Actor,
         request: BeginDeployRequest,
     ) -> Reply<Deploy> {
-        let (service, host) = (&request.service, &self.deps.host);
-        if !self
-            .deps
-            .config
-            .current()
-            .executor
-            .services
-            .contains_key(service)
-        {
-            let why = format!("host {host} has no service `{service}`");
-            return Err(Problem::new(
-                Code::NotFound,
+        let prepared = Box::pin(self.prepare_deploy(actor, &request));
+        let prepared = tokio::time::timeout(PREPARATION_TIMEOUT, prepared).await;
+        let busy = |_| Problem::unavailable("the host is too busy to examine the service", "retry");
+        let (entry, unbarred) = prepared.map_err(busy)??;
+        self.add_deploy(entry, &unbarred).await
+    }
+
+    /// Returns a new deploy, and the services whose bars it lifts.
+    async fn prepare_deploy(
+        &self,
+        actor: Actor,
+        request: &BeginDeployRequest,
+    ) -> Reply<(Entry, Vec<ServiceName>)> {
+        let services = request.services();
+        let ready = self.await_readiness(&services).await?;
+        let states = || services.iter().zip(&ready);
+        if !request.force {
+            states().try_for_each(|(service, ready)| ready.require(service))?;
+        }
+
+        // Its author learns of the obstacles before the first step.
+        let before = Box::pin(self.read_before(&services, &ready)).await;
+        let check = Box::pin(self.forecast(request, &ready, &before.topology)).await;
+        if let Some(why) = check.obstacles.first().filter(|_| request.require_undo) {
+            let why = format!("Hale could not undo this deploy, because {why}");
+            return Err(Problem::refused(
                 why,
-                "`hale map` lists the services; --host selects another host",
+                "deploy without --require-undo, or with --undo",
             ));
         }
-        let (ready, dependents) = tokio::join!(
-            self.await_readiness(&request),
-            self.working_dependents(service)
+        let obstacles = check.obstacles.iter().filter(|_| !request.no_undo);
+        let obstacles =
+            obstacles.map(|why| format!("Hale will not undo this deploy, because {why}"));
+
+        let mut data = BTreeMap::new();
+        for service in services.iter().chain(&before.twins) {
+            let listed = Box::pin(release::list_data(&self.known_good.facts(service))).await;
+            data.extend(listed.map(|all| (service.clone(), Arc::new(all))));
+        }
+
+        let mut entry = self.new_entry(actor, request, before);
+        entry.data = data;
+        entry.deploy.warnings = obstacles.chain(check.warnings.clone()).collect();
+        let lifted = states()
+            .filter(|(name, ready)| self.deploys.bar(name).is_some_and(|bar| ready.lifts(&bar)));
+        Ok((entry, lifted.map(|(name, _)| name.clone()).collect()))
+    }
+
+    /// Measures what the watch and the undo compare with.
+    pub(super) async fn read_before(
+        &self,
+        services: &[ServiceName],
+        ready: &[Readiness],
+    ) -> Before {
+        let Some(first) = services.first().map(|name| self.known_good.facts(name)) else {
+            return Before::default();
+        };
+        let (dependents, topology) = tokio::join!(
+            self.working_dependents(services),
+            Box::pin(Topology::read(&first))
         );
-        let ready = ready?;
 
-        let local = dependents
-            .iter()
-            .filter(|one| one.host == *host)
-            .map(|one| &one.service);
-        let before = Before {
-            latency: ready.latency,
-            traffic: local
-                .chain([service])
-                .map(|name| {
-                    (
-                        name.clone(),
-                        self.known_good
-                            .monitoring
-                            .traffic(name.as_str(), |own| own.usual()),
-                    )
-                })
+        // A proxy's log shows what its clients get from a service that has no access log.
+        let local = dependents.iter().filter(|one| one.host == self.deps.host);
+        let local = local.map(|one| &one.service).chain(services);
+        let usual = |name: &ServiceName| {
+            self.known_good
+                .monitoring
+                .traffic(name.as_str(), |own| own.usual())
+        };
+        let traffic = local.map(|name| (name.clone(), usual(name))).collect();
+
+        let mut failing = self.deps.config.current().local_services();
+        failing.retain(|name| {
+            self.known_good
+                .monitoring
+                .report(name.as_str())
+                .fault()
+                .is_some()
+        });
+        let listeners = hale_host::proc::net::listeners().unwrap_or_default();
+        let mut states = services.iter().zip(ready);
+        let mut before = Before {
+            latency: ready
+                .iter()
+                .map(|one| one.latency)
+                .max()
+                .unwrap_or_default(),
+            obstacle: states.find_map(|(service, ready)| ready.obstacle(service)),
+            failing: failing.into_iter().collect(),
+            ports: listeners
+                .iter()
+                .map(|one| one.local_address.port())
                 .collect(),
-            obstacle: ready
-                .failure
-                .map(|why| format!("the service did not work before the deploy: {why}"))
-                .or(ready.gap),
+            commit: release::commit(&first).await,
+            traffic,
             dependents,
-        };
-        let is_current = before.obstacle.is_none() && ready.pending.is_empty();
-
-        // Its author learns of these before the first step.
-        let obstacle = before
-            .obstacle
-            .clone()
-            .or_else(|| self.levels(|levels| levels.forbids_undo(service)));
-        let obstacle = obstacle
-            .filter(|_| !request.no_undo)
-            .map(|why| format!("Hale will not undo this deploy, because {why}"));
-        let earlier = ready
-            .pending
-            .iter()
-            .take(MAX_EARLIER_CHANGES)
-            .map(|change| format!("an earlier change is waiting to be loaded: {change}"));
-        let deploy = Deploy {
-            warnings: obstacle.into_iter().chain(earlier).collect(),
-            ..self.new_deploy(&actor, &request)
+            topology,
+            ..Before::default()
         };
 
-        let entry = Entry {
-            deploy,
-            actor,
-            before,
-            is_polled: request.is_polled,
-            is_recorded: false,
-            heard_at: Instant::now(),
-        };
-        if let Some(open) = self.deploys.add(entry.clone(), is_current) {
+        for service in self.deps.config.current().local_services() {
+            if !before.topology.has(&service) && Box::pin(self.is_stopped(&service)).await {
+                before.idle.push(service);
+            }
+        }
+        Box::pin(self.keep_containers(services, &mut before)).await;
+        before
+    }
+
+    /// Stores and records a new deploy.
+    pub(super) async fn add_deploy(&self, entry: Entry, unbarred: &[ServiceName]) -> Reply<Deploy> {
+        if let Some(open) = self.deploys.add(entry.clone(), unbarred) {
             return Err(in_progress(&open));
         }
         let begun = match self.deploys.save().await {
@@ -137,14 +148,34 @@ impl Context {
                 "cannot store the deploy: {error}"
             ))),
         };
+
+        // The ledger may have its window nevertheless, which only a result ends.
         if let Err(problem) = &begun {
-            // The ledger may have its window nevertheless, which only a result ends.
-            self.expire_deploy(
-                &entry.deploy.id,
-                format!("it could not begin: {}", problem.message),
-            );
+            let why = format!("it could not begin: {}", problem.message);
+            self.expire_deploy(&entry.deploy.id, why);
         }
         begun.map(|()| entry.deploy)
+    }
+
+    pub(super) fn new_entry(
+        &self,
+        actor: Actor,
+        request: &BeginDeployRequest,
+        before: Before,
+    ) -> Entry {
+        Entry {
+            deploy: self.new_deploy(&actor, request),
+            actor,
+            before,
+            findings: Findings::default(),
+            is_polled: request.is_polled,
+            is_recorded: false,
+            has_undo_command: request.has_undo_command,
+            has_start_timeout: request.start_timeout_seconds.is_some(),
+            previous: BTreeMap::new(),
+            data: BTreeMap::new(),
+            heard_at: Instant::now(),
+        }
     }
 
     fn new_deploy(&self, actor: &Actor, request: &BeginDeployRequest) -> Deploy {
@@ -153,6 +184,7 @@ impl Context {
             true => DEFAULT_POLLED_SECONDS,
             false => DEFAULT_UNPOLLED_SECONDS,
         });
+        let commit = request.commit.as_deref().filter(|text| !text.is_empty());
         Deploy {
             schema: DEPLOY_SCHEMA.into(),
             id: format!(
@@ -161,13 +193,11 @@ impl Context {
             ),
             host,
             service,
+            other_services: request.other_services.clone(),
+            is_return: request.is_return,
             by: actor.name.clone(),
             claimed_name: actor.claimed_name.clone(),
-            commit: request
-                .commit
-                .as_deref()
-                .filter(|text| !text.is_empty())
-                .map(|text| redact::text(text).into_owned()),
+            commit: commit.map(|text| redact::text(text).into_owned()),
 
             is_irreversible: request.no_undo,
             state: DeployState::Running,
@@ -178,95 +208,21 @@ impl Context {
                 .start_timeout_seconds
                 .unwrap_or(DEFAULT_START_SECONDS),
             watch_seconds: request.watch_seconds.unwrap_or(DEFAULT_WATCH_SECONDS),
+
             command_exit: None,
             failed_at: None,
             recovered_at: None,
             error: None,
             obstacle: None,
             changes: vec![],
+            left: vec![],
+            recreated: vec![],
+            awaits_undo_command: false,
+            undo_exit: None,
             requests: 0,
             warnings: vec![],
             progress: None,
             incident: None,
         }
-    }
-
-    async fn await_readiness(&self, request: &BeginDeployRequest) -> Reply<Readiness> {
-        const NEXT: &str = "--force deploys anyway, without an undo";
-        let (service, began) = (&request.service, Instant::now());
-        loop {
-            if let Some(open) = self.deploys.open_deploy(service) {
-                return Err(in_progress(&open));
-            }
-            let ready = Box::pin(self.readiness(service))
-                .await
-                .unwrap_or_else(|error| Readiness {
-                    gap: Some(format!("Hale cannot examine {service}: {error}")),
-                    ..Readiness::default()
-                });
-
-            let refusal = match (&ready.failure, &ready.gap) {
-                (None, None) => return Ok(ready),
-                (Some(why), _) if began.elapsed() >= FAILURE_PERIOD => Problem::refused(
-                    format!("{service} does not work before the deploy: {why}"),
-                    NEXT,
-                ),
-                (None, Some(why)) if began.elapsed() >= READY_TIMEOUT => {
-                    Problem::unavailable(why, format!("retry; {NEXT}"))
-                }
-                _ => {
-                    tokio::time::sleep(super::course::POLL_INTERVAL).await;
-                    continue;
-                }
-            };
-            return if request.force {
-                Ok(ready)
-            } else {
-                Err(refusal)
-            };
-        }
-    }
-
-    /// The recorder takes the snapshot. This compares all files with it.
-    async fn readiness(&self, service: &ServiceName) -> Result<Readiness, ReadError> {
-        let facts = self.known_good.facts(service);
-        let look = Box::pin(release::look(&facts)).await?;
-        let mut ready = Readiness {
-            latency: look.latency,
-            ..Readiness::default()
-        };
-        if let Some(why) = look.failure {
-            ready.failure = Some(release::masked(&facts, &why).await);
-        }
-
-        let mut is_current = facts
-            .known_good()?
-            .is_some_and(|known| !known.awaits_trees());
-        for change in Box::pin(snapshots::differences(&facts)).await? {
-            match change.state {
-                _ if change.part > Part::Configuration => {}
-                State::Unverified => is_current = false,
-                State::Pending => ready.pending.push(change.summary),
-                State::Good => {}
-            }
-        }
-        if !is_current {
-            ready.gap = Some(format!(
-                "Hale has no snapshot of the running version of {service} yet"
-            ));
-        } else if self.has_run(service) {
-            ready.gap = Some(format!("Hale is running a playbook on {service}"));
-        }
-        Ok(ready)
-    }
-
-    /// Returns whether a run of this host has leased a service, or the whole host.
-    pub(super) fn has_run(&self, service: &ServiceName) -> bool {
-        let node = self.deps.key.node_id();
-        self.read_stale(|ledger| {
-            ledger.leases().any(|lease| {
-                lease.holder == node && lease.scope.service().is_none_or(|own| own == service)
-            })
-        })
     }
 }

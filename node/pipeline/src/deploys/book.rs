@@ -1,59 +1,31 @@
 //! Keeps the deploys across restarts, and tells the store of snapshots what they allow.
 
+use super::entry::Entry;
 use crate::{Dependencies, KnownGood};
-use hale_model::access::Actor;
 use hale_model::deploy::{Deploy, DeployState};
-use hale_model::map::ServiceRef;
 use hale_model::sync::lock;
 use hale_model::{ServiceName, Timestamp};
-use hale_monitor::traffic::Traffic;
-use hale_snapshots::known_good::{Announced, Bar, Store};
+use hale_snapshots::known_good::{Bar, Store};
 use hale_storage::data_dir::write_private;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 const FILE: &str = "deploys.json";
 /// The audit log has the older ones.
 const MAX_DEPLOYS: usize = 200;
-/// The kernel dates files by a clock that lags by up to a tick.
-const FILE_CLOCK_LAG: Duration = Duration::from_millis(10);
-
-/// How the service did before a deploy.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Before {
-    /// How long its checks took.
-    pub(super) latency: Duration,
-    /// Its requests, and those of its dependents on this host.
-    pub(super) traffic: BTreeMap<ServiceName, Traffic>,
-    /// The dependents that worked.
-    pub(super) dependents: Vec<ServiceRef>,
-    /// Why there is no state to return to.
-    pub(super) obstacle: Option<String>,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Entry {
-    pub(super) deploy: Deploy,
-    pub(super) actor: Actor,
-    pub(super) before: Before,
-    /// Whether it expires when its author stops polling.
-    pub(super) is_polled: bool,
-    /// Whether the audit log has its result.
-    pub(super) is_recorded: bool,
-    #[serde(skip, default = "Instant::now")]
-    pub(super) heard_at: Instant,
-}
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Contents {
     /// Newest first.
     entries: Vec<Entry>,
     bars: BTreeMap<ServiceName, Bar>,
+    /// The services that a deploy has replaced and stopped, each with the time of its result.
+    #[serde(default)]
+    replaced: BTreeMap<ServiceName, Timestamp>,
 }
 
 /// The deploys of this host.
@@ -80,6 +52,7 @@ impl Book {
                 let bar = Bar {
                     at: hale_support::now(),
                     reason: format!("{FILE} was damaged, and a deploy may be irreversible"),
+                    is_doubt: false,
                 };
                 let config = deps.config.current();
                 contents.bars.extend(
@@ -93,15 +66,9 @@ impl Book {
         }
 
         let store = known_good.store.clone();
-        let open = contents
-            .entries
-            .iter()
-            .filter(|entry| entry.deploy.state.is_open());
-        for service in open
-            .map(|entry| &entry.deploy.service)
-            .chain(contents.bars.keys())
-        {
-            contents.announce(service, &store);
+        let open = contents.open().flat_map(Entry::restorable);
+        for service in open.chain(contents.bars.keys().cloned()) {
+            contents.announce(&service, &store);
         }
         Self {
             path,
@@ -126,7 +93,40 @@ impl Book {
     }
 
     pub(super) fn open_deploy(&self, service: &ServiceName) -> Option<Deploy> {
-        lock(&self.contents).open_deploy(service).cloned()
+        let contents = lock(&self.contents);
+        contents
+            .open_deploy(service)
+            .map(|entry| entry.deploy.clone())
+    }
+
+    /// Returns the deploys that have a result and concern a service, named or not, newest first.
+    pub(super) fn finished(&self, service: &ServiceName) -> Vec<Entry> {
+        self.select(|entry| {
+            let is_own = entry.restorable().contains(service)
+                || entry.findings.companions.contains(service)
+                || entry.findings.colors.contains(service);
+            (is_own && !entry.deploy.state.is_open()).then(|| entry.clone())
+        })
+    }
+
+    pub(super) fn bar(&self, service: &ServiceName) -> Option<Bar> {
+        lock(&self.contents).bars.get(service).cloned()
+    }
+
+    pub(super) fn add_replaced(&self, service: ServiceName) {
+        lock(&self.contents)
+            .replaced
+            .insert(service, hale_support::now());
+    }
+
+    /// Returns the replaced services, and forgets those that are no longer so.
+    pub(super) fn replaced(
+        &self,
+        is_still: impl Fn(&ServiceName, Timestamp) -> bool,
+    ) -> Vec<ServiceName> {
+        let replaced = &mut lock(&self.contents).replaced;
+        replaced.retain(|name, at| is_still(name, *at));
+        replaced.keys().cloned().collect()
     }
 
     /// Returns the deploy whose undo explains why an outage ended at a time.
@@ -138,30 +138,44 @@ impl Book {
                 DeployState::Undone => ended_at <= deploy.at,
                 _ => false,
             };
-            let has_run = deploy.incident.is_some();
-            has_run && has_lasted && deploy.failed_at.is_some_and(|at| at <= ended_at)
+            deploy.has_undo() && has_lasted && deploy.failed_at.is_some_and(|at| at <= ended_at)
         };
         self.select(|entry| explains(&entry.deploy).then(|| entry.deploy.clone()))
             .pop()
     }
 
-    /// Adds a deploy, or else returns the service's open one. If the snapshot `is_current`, it has the
-    /// work of every earlier deploy, so their bar is lifted.
-    pub(super) fn add(&self, entry: Entry, is_current: bool) -> Option<Deploy> {
-        let (mut contents, service) = (lock(&self.contents), entry.deploy.service.clone());
-        if let Some(open) = contents.open_deploy(&service) {
-            return Some(open.clone());
+    /// Adds a deploy, or else returns an open one of its services. It lifts the bars of those in `unbarred`.
+    pub(super) fn add(&self, entry: Entry, unbarred: &[ServiceName]) -> Option<Deploy> {
+        let mut contents = lock(&self.contents);
+        if let Some(open) = entry
+            .named()
+            .iter()
+            .find_map(|name| contents.open_deploy(name))
+        {
+            return Some(open.deploy.clone());
         }
         if contents.entries.len() >= MAX_DEPLOYS
             && let Some(oldest) = contents.entries.iter().rposition(|entry| entry.is_recorded)
         {
             contents.entries.remove(oldest);
         }
-        if is_current {
-            contents.bars.remove(&service);
+
+        let services = entry.restorable();
+        contents.bars.retain(|name, _| !unbarred.contains(name));
+        for earlier in contents
+            .entries
+            .iter_mut()
+            .filter(|_| !entry.deploy.is_return)
+        {
+            earlier
+                .data
+                .retain(|name, _| earlier.deploy.state.is_open() || !services.contains(name));
         }
+
         contents.entries.insert(0, entry);
-        contents.announce(&service, &self.store);
+        services
+            .iter()
+            .for_each(|name| contents.announce(name, &self.store));
         self.added.notify_one();
         None
     }
@@ -173,12 +187,25 @@ impl Book {
             .entries
             .iter_mut()
             .find(|entry| entry.deploy.id == id)?;
-        let (was_open, result) = (entry.deploy.state.is_open(), change(entry));
-        let service = entry.deploy.service.clone();
-        if let Some(bar) = bar(&entry.deploy).filter(|_| was_open) {
-            contents.bars.insert(service.clone(), bar);
+        let (was_open, services) = (entry.deploy.state.is_open(), entry.restorable());
+        let result = change(entry);
+
+        if was_open && !entry.deploy.state.is_open() {
+            let has_returned = entry.deploy.state == DeployState::Undone;
+            for (name, previous) in entry.previous.iter().filter(|_| has_returned) {
+                self.store.drop_later_snapshots(name, previous.taken_at);
+            }
+            let barred = match entry.deploy.is_irreversible {
+                true => entry.restorable(),
+                false => entry.named(),
+            };
+            let bars = barred.into_iter().zip(std::iter::repeat(bar(entry)));
+            let bars = Vec::from_iter(bars.filter_map(|(name, bar)| Some((name, bar?))));
+            contents.add_bars(bars);
         }
-        contents.announce(&service, &self.store);
+        services
+            .iter()
+            .for_each(|name| contents.announce(name, &self.store));
         Some(result)
     }
 
@@ -213,25 +240,43 @@ impl Book {
 }
 
 impl Contents {
-    fn open_deploy(&self, service: &ServiceName) -> Option<&Deploy> {
-        let mut all = self.entries.iter().map(|entry| &entry.deploy);
-        all.find(|deploy| deploy.service == *service && deploy.state.is_open())
+    fn open(&self) -> impl Iterator<Item = &Entry> {
+        self.entries
+            .iter()
+            .filter(|entry| entry.deploy.state.is_open())
+    }
+
+    fn open_deploy(&self, service: &ServiceName) -> Option<&Entry> {
+        self.open().find(|entry| entry.named().contains(service))
+    }
+
+    /// A doubt does not replace what an author has said, which no request can lift.
+    fn add_bars(&mut self, bars: Vec<(ServiceName, Bar)>) {
+        for (name, new) in bars {
+            let known = self.bars.entry(name).or_insert_with(|| new.clone());
+            match known.is_doubt || !new.is_doubt {
+                true => *known = new,
+                false => known.at = new.at,
+            }
+        }
     }
 
     fn announce(&self, service: &ServiceName, store: &Store) {
-        let announced = self.open_deploy(service).map(|deploy| Announced {
-            id: deploy.id.clone(),
-            began_at: deploy.started_at.minus(FILE_CLOCK_LAG),
-            is_rejected: deploy.state == DeployState::Undoing,
-        });
+        let twin = || {
+            self.open()
+                .find(|entry| entry.before.twins.contains(service))
+        };
+        let open = self.open_deploy(service).or_else(twin);
+        let announced = open.map(|entry| entry.announcement(service));
         store.set_deploy(service, announced, self.bars.get(service).cloned());
     }
 }
 
-fn bar(deploy: &Deploy) -> Option<Bar> {
+fn bar(entry: &Entry) -> Option<Bar> {
+    let deploy = &entry.deploy;
     let predicate = match deploy.state {
-        state if state.is_open() => return None,
         _ if deploy.is_irreversible => "is marked as irreversible",
+        _ if entry.is_inconsequential() => return None,
         DeployState::Expired => "was never ended, and may be unfinished",
         DeployState::NotUndone => "could not be undone",
         _ => return None,
@@ -243,5 +288,6 @@ fn bar(deploy: &Deploy) -> Option<Bar> {
             deploy.id,
             deploy.author()
         ),
+        is_doubt: !deploy.is_irreversible,
     })
 }

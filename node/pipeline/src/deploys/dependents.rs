@@ -8,26 +8,24 @@ use hale_model::map::{MappedService, ServiceHealth, ServiceRef};
 const MAX_DEPENDENTS: usize = 16;
 
 impl Context {
-    pub(super) async fn working_dependents(&self, service: &ServiceName) -> Vec<ServiceRef> {
-        let own = ServiceRef {
-            host: self.deps.host.clone(),
-            service: service.clone(),
-        };
+    pub(super) async fn working_dependents(&self, services: &[ServiceName]) -> Vec<ServiceRef> {
+        let is_own =
+            |one: &ServiceRef| one.host == self.deps.host && services.contains(&one.service);
         let others = self.read_stale(|ledger| {
             ledger
                 .roster()
                 .map(|(_, host)| host.clone())
-                .filter(|host| *host != own.host)
+                .filter(|host| *host != self.deps.host)
                 .collect()
         });
         let all = self.services_with(others).await;
 
-        let uses_it = |one: &MappedService| {
-            one.dependencies
-                .iter()
-                .any(|used| used.target.service() == Some(&own))
+        let uses_one = |one: &MappedService| {
+            let mut used = one.dependencies.iter();
+            used.any(|used| used.target.service().is_some_and(is_own))
         };
-        let working = all.filter(|one| uses_it(one) && !self.fails(one));
+        let working =
+            all.filter(|one| uses_one(one) && !is_own(&one.reference()) && !self.fails(one));
         working
             .map(|one| one.reference())
             .take(MAX_DEPENDENTS)

@@ -1,7 +1,9 @@
 //! Decides from a series of looks whether a release works. No I/O.
 
 use hale_facts::release::Look;
+use hale_model::Timestamp;
 use hale_model::human::span;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A release has started when it has been up for this long. A port may open before the code has loaded.
@@ -13,11 +15,30 @@ const BROKEN_PERIOD: Duration = Duration::from_secs(4);
 const SILENCE_PERIOD: Duration = Duration::from_secs(20);
 /// A dependent gets this long to reconnect, or to be restarted.
 const DEPENDENT_PERIOD: Duration = Duration::from_secs(30);
+pub(super) const KEEPS_RESTARTING: &str = "it keeps restarting";
 /// One restart may be the deploy's own.
 const MAX_RESTARTS: u64 = 1;
 /// The probes are slow if this many in a row take 10 times as long as before, and at least this time.
 const SLOW_LOOKS: u32 = 5;
 const MIN_SLOW_LATENCY: Duration = Duration::from_millis(500);
+/// With the team's check, a release hangs after this many usual starts, but no sooner than this time.
+const USUAL_STARTS: u32 = 3;
+const MIN_HANG_PERIOD: Duration = Duration::from_secs(20);
+/// It is still at work if it has used this much processor time within the last period.
+const MIN_WORK: Duration = Duration::from_secs(1);
+const WORK_PERIOD: Duration = Duration::from_secs(10);
+
+/// What a release is measured against.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Limits {
+    pub(super) start_timeout: Duration,
+    pub(super) watch: Duration,
+    pub(super) usual_latency: Duration,
+    /// How long its start has taken so far, unless that is unknown or the author has set a timeout.
+    pub(super) usual_start: Option<Duration>,
+    /// An earlier result of a check program is not one of this release.
+    pub(super) since: Timestamp,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Finding {
@@ -32,9 +53,7 @@ pub(super) enum Finding {
 /// All times are since the end of the deploy's steps.
 #[derive(Debug, Default)]
 pub(super) struct Judge {
-    start_timeout: Duration,
-    watch: Duration,
-    usual_latency: Duration,
+    limits: Limits,
     /// The first and the latest look of its present run at which it was up.
     up: Option<[Duration; 2]>,
     broken_at: Vec<Duration>,
@@ -43,21 +62,49 @@ pub(super) struct Judge {
     pid: Option<i32>,
     replacements: u64,
     first_restarts: Option<u64>,
+    crashes: BTreeSet<Timestamp>,
     slow_looks: u32,
+    /// The processor time that it had used at its latest looks.
+    work: Vec<[Duration; 2]>,
 }
 
 impl Judge {
-    pub(super) fn new(start_timeout: Duration, watch: Duration, usual_latency: Duration) -> Self {
+    pub(super) fn new(limits: Limits) -> Self {
         Self {
-            start_timeout,
-            watch,
-            usual_latency,
+            limits,
             ..Self::default()
         }
     }
 
     /// Takes a look, and the name of a dependent that fails.
-    pub(super) fn take(&mut self, at: Duration, look: Look, dependent: Option<String>) -> Finding {
+    pub(super) fn take(&mut self, at: Duration, look: &Look, dependent: Option<String>) -> Finding {
+        if self.keeps_restarting(look) {
+            return Finding::Fails(KEEPS_RESTARTING.into());
+        }
+        self.work
+            .retain(|[earlier, _]| at - *earlier <= WORK_PERIOD);
+        self.work.push([at, look.cpu]);
+
+        match look.failure.clone() {
+            None => self.take_up(at, look, dependent),
+            Some(why) if look.rules_out_start && self.is_broken(at) => Finding::Fails(why),
+            Some(why) => {
+                self.up
+                    .take_if(|[first, last]| *last - *first < SETTLE_PERIOD);
+                let limit = self.start_limit(look);
+                match self.up {
+                    Some([_, last]) if at - last >= SILENCE_PERIOD => Finding::Fails(why),
+                    Some([first, _]) => Finding::Watching(at - first),
+                    None if at >= limit => {
+                        Finding::Fails(format!("it has not started within {}: {why}", span(limit)))
+                    }
+                    None => Finding::Starting(why),
+                }
+            }
+        }
+    }
+
+    fn keeps_restarting(&mut self, look: &Look) -> bool {
         if look.failure.is_none()
             && let Some(pid) = look.pid
             && self.pid.replace(pid).is_some_and(|old| old != pid)
@@ -65,29 +112,31 @@ impl Judge {
             self.replacements += 1;
             self.up = None;
         }
-        let restarts = look
-            .restarts
-            .saturating_sub(*self.first_restarts.get_or_insert(look.restarts));
-        if restarts.max(self.replacements) > MAX_RESTARTS {
-            return Finding::Fails("it keeps restarting".into());
-        }
 
-        match look.failure {
-            None => self.take_up(at, look.latency, dependent),
-            Some(why) if look.rules_out_start && self.is_broken(at) => Finding::Fails(why),
-            Some(why) => {
-                self.up
-                    .take_if(|[first, last]| *last - *first < SETTLE_PERIOD);
-                match self.up {
-                    Some([_, last]) if at - last >= SILENCE_PERIOD => Finding::Fails(why),
-                    Some([first, _]) => Finding::Watching(at - first),
-                    None if at >= self.start_timeout => Finding::Fails(format!(
-                        "it has not started within {}: {why}",
-                        span(self.start_timeout)
-                    )),
-                    None => Finding::Starting(why),
-                }
-            }
+        // The first crash that a supervisor reports may be an earlier one.
+        self.crashes.extend(look.crashed_at);
+        let crashes = (self.crashes.len() as u64).saturating_sub(1);
+        let first = *self.first_restarts.get_or_insert(look.restarts);
+        let restarts = look.restarts.saturating_sub(first);
+        restarts.max(self.replacements).max(crashes) > MAX_RESTARTS
+    }
+
+    /// Only the team's check shows when a start is over. A release that works may need longer than usual.
+    fn start_limit(&self, look: &Look) -> Duration {
+        let Limits {
+            start_timeout,
+            usual_start,
+            ..
+        } = self.limits;
+        let worked = self
+            .work
+            .windows(2)
+            .map(|pair| pair[1][1].saturating_sub(pair[0][1]));
+        match usual_start.filter(|_| look.has_check && worked.sum::<Duration>() < MIN_WORK) {
+            Some(usual) => (USUAL_STARTS * usual)
+                .max(MIN_HANG_PERIOD)
+                .min(start_timeout),
+            None => start_timeout,
         }
     }
 
@@ -98,10 +147,11 @@ impl Judge {
         self.broken_at.len() >= BROKEN_LOOKS && at - self.broken_at[0] >= BROKEN_PERIOD
     }
 
-    fn take_up(&mut self, at: Duration, latency: Duration, dependent: Option<String>) -> Finding {
+    fn take_up(&mut self, at: Duration, look: &Look, dependent: Option<String>) -> Finding {
+        let (limits, latency) = (self.limits, look.latency.unwrap_or_default());
         let first = self.up.map_or(at, |[first, _]| first);
         self.up = Some([first, at]);
-        let is_slow = latency > MIN_SLOW_LATENCY.max(10 * self.usual_latency);
+        let is_slow = latency > MIN_SLOW_LATENCY.max(10 * limits.usual_latency);
         self.slow_looks = if is_slow { self.slow_looks + 1 } else { 0 };
         self.dependent_failed_at = dependent
             .as_ref()
@@ -109,17 +159,19 @@ impl Judge {
 
         // Caches are cold at first, so only the end of the watch shows whether it is slow.
         let age = at - first;
+        let awaits_check =
+            look.checked_at.is_some_and(|at| at < limits.since) && at < limits.start_timeout;
         match dependent.zip(self.dependent_failed_at) {
             _ if age < SETTLE_PERIOD => Finding::Starting("it has just begun to respond".into()),
             Some((name, since)) if at - since >= DEPENDENT_PERIOD => {
                 Finding::Fails(format!("{name} depends on it, and has begun to fail"))
             }
             Some(_) => Finding::Watching(age),
-            None if age < self.watch => Finding::Watching(age),
+            None if age < limits.watch || awaits_check => Finding::Watching(age),
             None if self.slow_looks >= SLOW_LOOKS => Finding::Fails(format!(
                 "a request takes {}, against {} before",
                 span(latency),
-                span(self.usual_latency)
+                span(limits.usual_latency)
             )),
             None if is_slow => Finding::Watching(age),
             None => Finding::Works,
@@ -134,24 +186,35 @@ mod tests {
     /// Plays one look every 2 s, and repeats the last. Returns the second of the result, and whether it is good.
     ///
     /// `.` is silent, `x` broken, `s` slow, `d` up with a failing dependent, and a digit up with that process.
+    /// With the team's check, `c` is silent, `w` silent and at work, and `o` up with an old result.
+    /// `k` is silent after another crash.
     fn play(looks: &str) -> (u64, bool) {
-        let [start, watch] = [300, 20].map(Duration::from_secs);
-        let mut judge = Judge::new(start, watch, Duration::from_millis(5));
+        let mut judge = Judge::new(Limits {
+            start_timeout: Duration::from_secs(300),
+            watch: Duration::from_secs(20),
+            usual_latency: Duration::from_millis(5),
+            usual_start: Some(Duration::from_secs(10)),
+            since: Timestamp::from_secs(1),
+        });
         let signs = looks
             .chars()
             .chain(std::iter::repeat(looks.chars().last().unwrap()));
         for (second, sign) in (0..1000).step_by(2).zip(signs) {
             let look = Look {
-                failure: matches!(sign, '.' | 'x').then(String::new),
+                failure: matches!(sign, '.' | 'x' | 'c' | 'w' | 'k').then(String::new),
                 rules_out_start: sign == 'x',
                 pid: Some(sign.to_digit(10).unwrap_or(1) as i32),
-                latency: Duration::from_secs((sign == 's').into()),
-                restarts: 0,
+                latency: Some(Duration::from_secs((sign == 's').into())),
+                has_check: matches!(sign, 'c' | 'w' | 'o'),
+                checked_at: (sign == 'o').then(Timestamp::default),
+                cpu: Duration::from_secs(if sign == 'w' { second } else { 0 }),
+                crashed_at: (sign == 'k').then(|| Timestamp::from_secs(second as i64)),
+                ..Look::default()
             };
 
             match judge.take(
                 Duration::from_secs(second),
-                look,
+                &look,
                 (sign == 'd').then(String::new),
             ) {
                 Finding::Works => return (second, true),
@@ -182,5 +245,19 @@ mod tests {
         assert_eq!(play("111122223"), (16, false));
         assert_eq!(play("s"), (20, false));
         assert_eq!(play("111111111d"), (48, false));
+        assert_eq!(play("k"), (4, false));
+    }
+
+    #[test]
+    fn the_teams_check_shortens_only_a_start_that_does_nothing() {
+        assert_eq!(play("c"), (30, false));
+        assert_eq!(play(&format!("{}1", "w".repeat(50))), (120, true));
+        assert_eq!(play("w"), (300, false));
+    }
+
+    #[test]
+    fn the_watch_lasts_until_a_check_program_has_run() {
+        assert_eq!(play(&format!("{}1", "o".repeat(30))), (60, true));
+        assert_eq!(play(&format!("{}c", "o".repeat(30))), (78, false));
     }
 }

@@ -1,12 +1,15 @@
-//! Undoes a failed deploy with a run in its author's name, which has the usual lease, journal and record.
+//! Undoes a failed deploy: with its author's own command, or with a run for each service. A run is
+//! in the author's name, and has the usual lease, journal and record.
 
-use super::book::Entry;
-use super::course::POLL_INTERVAL;
+use super::course::{AUTHOR_TIMEOUT, LOST, POLL_INTERVAL};
+use super::entry::Entry;
+use super::forecast::OWN_WAY;
 use crate::Context;
 use hale_executor::actor::{Manual, Message, Start};
-use hale_facts::release;
-use hale_model::change::{PACKAGE, pin_note};
-use hale_model::deploy::{Deploy, UNDO_PLAYBOOK};
+use hale_host::container::Kept;
+use hale_model::change::State;
+use hale_model::deploy::{Deploy, DeployState, UNDO_PLAYBOOK, UNDO_TIMEOUT};
+use hale_model::human::span;
 use hale_model::{IncidentId, Outcome, OutcomeStatus, PlaybookName, ServiceName};
 use hale_support::now;
 use std::time::{Duration, Instant};
@@ -22,94 +25,194 @@ const ATTEMPTS: u32 = 5;
 
 impl Context {
     /// Returns why the deploy could not be undone.
-    pub(super) async fn undo_deploy(&self, entry: &Entry) -> Result<(), String> {
-        let Deploy {
-            id,
-            service,
-            incident,
-            ..
-        } = &entry.deploy;
-        let interrupted = match incident {
-            Some(incident) => self.await_outcome(service, incident, RESUME_TIMEOUT).await,
-            None => None,
-        };
-        if interrupted.is_none_or(|outcome| outcome.status != OutcomeStatus::Success)
-            && Box::pin(self.needs_run(entry)).await?
-        {
-            let incident = self.start_undo(entry).await?;
-            let outcome = self.await_outcome(service, &incident, LEASE_TIMEOUT).await;
-            let outcome = outcome
-                .ok_or("the undo got no lease in time; see `hale status` and `hale leases`")?;
-            if outcome.status != OutcomeStatus::Success {
-                return Err(format!("the undo did not succeed: {}", outcome.reason));
+    pub(super) async fn undo_deploy(&self, id: &str) -> Result<(), String> {
+        let mut entry = self.deploys.get(id).ok_or(LOST)?;
+        if entry.findings.undo_at.is_none() {
+            if entry.deploy.is_return {
+                Box::pin(self.note_changes(id)).await;
             }
+            let begin = |entry: &mut Entry| {
+                entry.findings.undo_at = Some(now());
+                entry.clone()
+            };
+            entry = self.deploys.change(id, begin).ok_or(LOST)?;
+        }
+        self.deploys.save_or_warn().await;
+
+        match entry.has_undo_command {
+            true => Box::pin(self.await_undo_command(&entry)).await?,
+            false => Box::pin(self.restore_services(&entry)).await?,
+        }
+        Box::pin(self.verify_undo(id)).await
+    }
+
+    /// Has the author's command line run its own command, unless there is nothing to take back. Such a
+    /// command goes back by one release, even if the deploy has not brought one.
+    async fn await_undo_command(&self, entry: &Entry) -> Result<(), String> {
+        let Deploy { id, undo_exit, .. } = &entry.deploy;
+        let is_needless = !entry.findings.has_arrived
+            && !entry.findings.is_broken
+            && Box::pin(self.watch_release(id, Duration::ZERO))
+                .await
+                .is_none();
+        if is_needless {
+            return Ok(());
         }
 
-        let recovered_at = now();
-        let failing = self.await_sensors(&entry.before).await;
-        self.deploys.change(id, |Entry { deploy, .. }| {
-            deploy.recovered_at = Some(recovered_at);
-            if deploy.incident.is_some() && deploy.changes.iter().any(|c| c.starts_with(PACKAGE)) {
-                deploy.warnings.push(pin_note());
-            }
-            deploy.warnings.extend(
-                failing.map(|name| {
-                    format!("{name} still has an outage, which may have another cause")
-                }),
-            );
+        let began = Instant::now();
+        self.deploys.change(id, |entry| {
+            entry.deploy.awaits_undo_command = undo_exit.is_none()
         });
+        loop {
+            let entry = self.deploys.get(id).ok_or(LOST)?;
+            return match entry.deploy.undo_exit {
+                Some(0) => Ok(()),
+                Some(code) => Err(format!("the undo command ended with exit code {code}")),
+                None if entry.heard_at.elapsed() > AUTHOR_TIMEOUT => {
+                    Err("the command line is gone, and only that can run the undo command".into())
+                }
+                None if began.elapsed() > UNDO_TIMEOUT => Err(format!(
+                    "the undo command has not ended within {}",
+                    span(UNDO_TIMEOUT)
+                )),
+                None => {
+                    sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+            };
+        }
+    }
+
+    /// Restores each service that needs it, unless a measurement objects for any.
+    async fn restore_services(&self, entry: &Entry) -> Result<(), String> {
+        if let Some(handover) = entry.findings.handovers.first() {
+            return Err(format!(
+                "{handover}, and Hale does not switch back; {OWN_WAY}"
+            ));
+        }
+        self.leave_to_enclosing(entry)?;
+
+        // This shows which other services have loaded the same files.
+        self.known_good.list(None, entry.began_at()).await;
+        let unrestorable =
+            |error| format!("Hale cannot create what the deploy has deleted: {error}");
+        let created = Box::pin(self.recreate(entry)).await.map_err(unrestorable)?;
+        for service in entry.restorable() {
+            if let Err(objection) = Box::pin(self.needs_run(entry, &service)).await {
+                Box::pin(Kept::discard(&created)).await;
+                self.deploys
+                    .change(&entry.deploy.id, |entry| entry.deploy.recreated.clear());
+                return Err(objection);
+            }
+        }
+        Box::pin(self.start_neighbors(entry, &created))
+            .await
+            .map_err(unrestorable)?;
+
+        // The first run restores the files that services share, and restarts them all.
+        for service in entry.restorable() {
+            let entry = self.deploys.get(&entry.deploy.id).ok_or(LOST)?;
+            if !self.is_restored(&entry, &service).await
+                && Box::pin(self.needs_run(&entry, &service)).await?
+            {
+                Box::pin(self.run_undo(&entry, &service)).await?;
+            }
+        }
         Ok(())
     }
 
-    /// Returns whether there is anything to do, or else what objects.
-    async fn needs_run(&self, Entry { deploy, .. }: &Entry) -> Result<bool, String> {
-        // This shows which other services have loaded the same files.
-        self.known_good.list(None, deploy.started_at).await;
+    /// A deploy within another one of the same files fails that one too, whose undo restarts both.
+    fn leave_to_enclosing(&self, Entry { deploy, .. }: &Entry) -> Result<(), String> {
+        let store = &self.known_good.store;
+        let changes = store.changes(&deploy.service, now()).changes;
+        let encloses = |outer: &Entry| {
+            let known = store.latest(&outer.deploy.service).ok()??;
+            let mut open = changes
+                .iter()
+                .filter(|one| one.state != State::Good && one.rejected_at.is_none());
+            let is_outer =
+                outer.deploy.state == DeployState::Running && outer.deploy.by == deploy.by;
+            (is_outer && open.any(|one| known.holds(one.subject.as_ref())))
+                .then(|| outer.deploy.id.clone())
+        };
 
-        let mut facts = self.known_good.facts(&deploy.service);
+        let Some(outer) = self.deploys.select(encloses).pop() else {
+            return Ok(());
+        };
+        self.deploys
+            .change(&deploy.id, |entry| entry.findings.is_enclosed = true);
+        Err(format!(
+            "that is left to the deploy {outer} of the same files, which is in progress"
+        ))
+    }
+
+    /// Returns whether a service's run has succeeded before the node restarted.
+    async fn is_restored(
+        &self,
+        Entry {
+            deploy, findings, ..
+        }: &Entry,
+        service: &ServiceName,
+    ) -> bool {
+        match (findings.undone.last(), &deploy.incident) {
+            (Some(last), Some(incident)) if last == service => {
+                let outcome = self.await_outcome(service, incident, RESUME_TIMEOUT).await;
+                outcome.is_some_and(|outcome| outcome.status == OutcomeStatus::Success)
+            }
+            _ => findings.undone.contains(service),
+        }
+    }
+
+    /// Returns whether there is anything to do for a service, or else what objects.
+    async fn needs_run(&self, entry: &Entry, service: &ServiceName) -> Result<bool, String> {
+        let mut facts = self.known_good.facts(service);
         for _ in 1..ATTEMPTS {
             if facts.restore().await.is_ok() {
                 break;
             }
-            facts = self.known_good.facts(&deploy.service);
+            facts = self.known_good.facts(service);
         }
         let unreadable = |error| format!("Hale cannot measure the undo: {error}");
-        let restore = facts
-            .restore()
-            .await
-            .map_err(unreadable)?
-            .ok_or("the service has no snapshot")?;
-        if let Some(objection) = &restore.objection {
-            return Err(objection.clone());
-        } else if !restore.actions.is_empty() {
-            return Ok(true);
-        }
+        let restore = facts.restore().await.map_err(unreadable)?;
+        let restore = restore.ok_or_else(|| format!("{service} has no snapshot"))?;
 
-        // Steps that failed before their first change, or an interrupted undo, leave the earlier files.
-        let is_up = Box::pin(release::look(&facts))
-            .await
-            .map_err(unreadable)?
-            .failure
-            .is_none();
-        let is_running = facts
-            .service()
-            .await
-            .map_err(unreadable)?
-            .is_some_and(|own| own.is_running);
-        match deploy.command_exit {
-            _ if deploy.incident.is_some() => Ok(true),
-            Some(1..) if is_up => Ok(false),
-            _ if !is_running => Ok(true),
-            _ => Err("the deploy changed nothing that the service's snapshot holds".into()),
+        // An interrupted undo may have restored the files, and not restarted the service yet.
+        let own = facts.service().await.map_err(unreadable)?;
+        let is_needed = !restore.actions.is_empty()
+            || entry.findings.undone.last() == Some(service)
+            || own.is_none_or(|own| !own.is_running);
+
+        // Steps may have converted the data before they changed any file. That is no matter for a
+        // service that only shares their image, or once the first service has gone back.
+        let is_judged =
+            is_needed || entry.findings.undone.is_empty() && entry.named().contains(service);
+        match restore.objection.clone().filter(|_| is_judged) {
+            Some(objection) => Err(objection),
+            None => Ok(is_needed),
         }
     }
 
-    async fn start_undo(&self, Entry { deploy, actor, .. }: &Entry) -> Result<IncidentId, String> {
+    async fn run_undo(&self, entry: &Entry, service: &ServiceName) -> Result<(), String> {
+        let incident = self.start_undo(entry, service).await?;
+        let outcome = self.await_outcome(service, &incident, LEASE_TIMEOUT).await;
+        let outcome =
+            outcome.ok_or("the undo got no lease in time, as when the cluster has no quorum")?;
+        match outcome.status {
+            OutcomeStatus::Success => Ok(()),
+            _ => Err(format!("the undo did not succeed: {}", outcome.reason)),
+        }
+    }
+
+    async fn start_undo(
+        &self,
+        Entry { deploy, actor, .. }: &Entry,
+        service: &ServiceName,
+    ) -> Result<IncidentId, String> {
         const SILENT: &str = "the executor did not respond";
         let manual = Box::new(Manual {
             playbook: PlaybookName::new(UNDO_PLAYBOOK).map_err(|e| e.to_string())?,
             incident: None,
-            service: Some(deploy.service.clone()),
+            service: Some(service.clone()),
             params: [("deploy".to_owned(), deploy.id.as_str().into())].into(),
             actor: actor.clone(),
             proposal: None,
@@ -122,7 +225,8 @@ impl Context {
 
         let incident = draft.plan().incident.clone();
         self.deploys.change(&deploy.id, |entry| {
-            entry.deploy.incident = Some(incident.clone())
+            entry.deploy.incident = Some(incident.clone());
+            entry.findings.undone.push(service.clone());
         });
         self.deploys.save_or_warn().await;
         let mut attempts = 1..ATTEMPTS;
@@ -146,7 +250,9 @@ impl Context {
         while leased_at.elapsed() < timeout {
             if let Some(recorded) = self.deps.cache.outcome(incident) {
                 return Some(recorded.outcome);
-            } else if self.has_run(service) && self.deps.consensus.metrics().leader.is_some() {
+            } else if self.leased(service).is_some()
+                && self.deps.consensus.metrics().leader.is_some()
+            {
                 leased_at = Instant::now();
             }
             sleep(POLL_INTERVAL).await;

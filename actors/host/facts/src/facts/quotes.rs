@@ -9,6 +9,7 @@ use super::{Facts, log, snapshots};
 use choice::{Logs, Output, Process};
 use hale_host::log_lines::{Author, Line};
 use hale_host::{ReadError, Target, time};
+use hale_model::Timestamp;
 use hale_model::log_meaning::is_os_error;
 use hale_model::pattern::Pattern;
 use hale_monitor::{Input, wording};
@@ -54,6 +55,28 @@ pub async fn of(facts: &Facts, dependencies: &[Facts]) -> Result<Vec<String>, Re
         }
     }
     Ok(quotes.iter().map(ToString::to_string).collect())
+}
+
+/// Returns the one line that tells most about a release that has failed. It is not masked.
+pub(crate) async fn of_release(facts: &Facts, since: Timestamp, has_ended: bool) -> Option<String> {
+    let facts = facts.about(Target {
+        settings: facts.target().settings.clone(),
+        incident: serde_json::json!({ "opened_at": since }),
+    });
+    let mut output = Box::pin(output(&facts)).await.ok()?;
+
+    // Many logs have only whole seconds.
+    let since = since.minus(std::time::Duration::from_secs(1));
+    output.lines.retain(|line| line.at >= since);
+    if has_ended && !matches!(output.process, Process::Stopped) {
+        output.process = Process::Ended(since);
+    }
+
+    let monitoring = &facts.resources.monitoring;
+    let quotes = monitoring.read(facts.name(), |own| output.select(own));
+    let complaint = quotes.iter().find(|quote| quote.is_complaint);
+    let quote = complaint.or(quotes.last().filter(|_| has_ended))?;
+    Some(hale_host::text::excerpt(&quote.text))
 }
 
 /// Reads what a service has logged during the outage, and what has become of its process.

@@ -78,7 +78,8 @@ pub struct Restore {
     /// Why that undo must not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub objection: Option<String>,
-    /// The other services that the deploy has started with the same files.
+    /// The other services that the deploy has started or stopped with the same files, or that run the
+    /// service's scripts.
     pub companions: Vec<String>,
     /// The changes that are tied to the fault, with their evidence.
     #[serde(skip)]
@@ -91,14 +92,20 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         return Ok(None);
     };
     let store = facts.resources.known_good.clone();
-    let consent = store.deploy(&service).filter(|deploy| deploy.is_rejected);
+    let consent = store
+        .deploy(&service)
+        .filter(|deploy| deploy.consent.is_some());
     if changes.is_empty() && consent.is_none() {
         return Ok(None);
     }
-    let snapshots = store.all(&service)?;
+    let mut snapshots = store.all(&service)?;
     let Some(latest) = snapshots.first().cloned() else {
         return Ok(None);
     };
+    // A requested return has put an earlier snapshot first.
+    if consent.as_ref().is_some_and(|deploy| deploy.base.is_some()) {
+        snapshots.retain(|one| one.taken_at <= latest.taken_at);
+    }
     let fault = Box::pin(fault::observe(facts, &latest, &changes)).await?;
     // A start does not load the unit files that systemd has not read again. For a unit that it has
     // rejected, systemd reports every drop-in as unread.
@@ -146,6 +153,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         }
     };
     let terminals = facts.resources.clients.terminals;
+    let container = super::container::in_place_of_unit(facts).await;
+    let volumes = container
+        .filter(|_| consent.is_some())
+        .map(|own| own.volumes.clone());
     blocking(move || {
         let planner = Planner {
             rejections: store.rejections(&service),
@@ -160,6 +171,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
             authorship,
             obstacle,
             stores,
+            volumes: volumes.unwrap_or_default(),
             consent,
             other_cause,
         };

@@ -2,6 +2,7 @@
 
 mod backend;
 
+pub(crate) use backend::addresses;
 pub use backend::is_intact_proxy_of;
 
 use super::{Facts, Read};

@@ -72,6 +72,13 @@ impl Monitor {
         passed.map(|(_, name)| name.clone()).collect()
     }
 
+    /// Returns the time since which all of those have passed, if it has any.
+    pub fn sensors_passed_at(&self) -> Option<Timestamp> {
+        let all = self.passes.iter();
+        let passed = all.filter(|((source, _), _)| *source == Source::Sensor);
+        passed.map(|(_, at)| *at).min()
+    }
+
     /// Returns whether it has logged such a line while it worked, or none if that is not known yet.
     pub fn is_usual_line(&self, line: &str) -> Option<bool> {
         self.wordings.is_usual(crate::wordings::wording(line))

@@ -40,6 +40,8 @@ pub struct Watch {
     /// Whether something has changed that only an inspection shows.
     is_unsettled: bool,
     pub(super) is_worker: bool,
+    /// Whether one of its processes has been seen to listen.
+    has_listened: bool,
     pub(super) sockets: Sockets,
     pub(super) reader: Reader,
     pub(super) queues: Queues,
@@ -191,7 +193,10 @@ impl Watch {
         let is_server = self.sockets.has_tcp()
             || has_unix_listener
             || self.target.settings.contains_key("health_url");
-        self.is_worker = !is_server && !is_container;
+
+        // A server that is seen between its start and its listening, as in a crash loop, is no worker.
+        self.has_listened |= is_server;
+        self.is_worker = !self.has_listened && !is_container;
     }
 
     fn open_files(&self) -> Vec<(i32, Vec<Descriptor>)> {

@@ -5,6 +5,7 @@ pub mod schema;
 pub(super) mod sqlite;
 mod stores;
 
+pub use files::DataListing;
 pub use schema::Schema;
 pub use stores::Stores;
 pub(super) use stores::{is_store_client, names_a_store};

@@ -20,6 +20,8 @@ const REFUSING: &str = "deny denied denylist blacklist blocklist blocked reject 
 /// The words in the name of a file whose every line is such a rule.
 const RULE_FILES: &str = "hba ident acl acls access htaccess allow deny users authorized policy ca crl \
     allowlist denylist whitelist blacklist blocklist";
+/// The words in the name of a setting that says which version runs.
+const VERSIONS: &str = "build commit hash ref release rev revision sha tag version";
 const MAX_NAMES: usize = 3;
 
 /// A refusal without such a word.
@@ -90,12 +92,26 @@ pub(super) fn changed_secrets<'a>(rows: &'a [Row<'_>]) -> BTreeSet<&'a str> {
             row.masked
                 .secrets(false)
                 .map(move |value| (rows::name(rows, row), value))
+                .filter(|(name, value)| row.masked.is_sensitive || !is_commit(name, value))
         };
         BTreeSet::from_iter(own.flat_map(named))
     });
     old.symmetric_difference(&new)
         .map(|(name, _)| *name)
         .collect()
+}
+
+/// Returns whether a setting holds a commit, which looks as random as a token does.
+fn is_commit(name: &str, value: &str) -> bool {
+    let digits = value
+        .trim_matches(['"', '\''])
+        .rsplit(['@', '-', '+', ':'])
+        .next();
+    let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    digits.is_some_and(|digits| (7..=64).contains(&digits.len()) && is_hex(digits))
+        && mask::words(name)
+            .last()
+            .is_some_and(|word| is_in(VERSIONS, word))
 }
 
 fn is_access_rule(line: &str, side: Side) -> bool {
@@ -142,6 +158,8 @@ fn narrowed_listener<'a, 'b>(changed: &'a [&'a Row<'b>]) -> Option<&'a &'a Row<'
 mod tests {
     use super::*;
 
+    const COMMIT: &str = "4f9c1d07be52a83c6e1b90d7f3a25c48e0b6d791";
+
     fn check(name: &str, old: &str, new: &str) -> Option<String> {
         of(&Path::new("/etc/a").join(name), name == "app.py", old, new)
     }
@@ -173,6 +191,19 @@ mod tests {
                 "API_KEY = 'swordfish'",
                 "API_KEY = 'hunter2'",
                 "(API_KEY)",
+            ),
+            ("a.env", "", &format!("PARTNER={COMMIT}"), "(PARTNER)"),
+            (
+                "a.env",
+                "",
+                &format!("RELEASE_TOKEN={COMMIT}"),
+                "(RELEASE_TOKEN)",
+            ),
+            (
+                "a.env",
+                "",
+                &format!("PASSWORD_HASH={COMMIT}"),
+                "(PASSWORD_HASH)",
             ),
             ("userlist.txt", "a b", "", "credentials"),
             ("pg_hba.conf", "local all ada peer", "", "access rules"),
@@ -224,6 +255,8 @@ mod tests {
                 "DB=mysql://a:hunter2@db/a",
                 "DB=mysql://a:hunter2@db:1/a",
             ),
+            ("a.env", "", &format!("SENTRY_RELEASE=shop@{COMMIT}")),
+            ("a.yml", "", &format!("gitSha: \"{COMMIT}\"")),
             ("dh.pem", "-----BEGIN DH PARAMETERS-----", ""),
             ("app.py", "", "token = require('auth')"),
         ] {

@@ -80,7 +80,7 @@ impl Revert {
                     .any(|latest| latest.trees.contains_key(Path::new(&change.subject)));
                 let whole = match change.part {
                     Part::Release if is_tree => Self::of_tree(change, snapshots, store),
-                    _ => Self::of(change, snapshots, &present),
+                    _ => Self::of(change, snapshots, &present, changes),
                 };
                 whole
                     .map(|whole| whole.in_steps(change, store))
@@ -125,7 +125,12 @@ impl Revert {
         state.fingerprint(&self.path) == self.fingerprint
     }
 
-    fn of(change: &Change, snapshots: &[Arc<Snapshot>], present: &Snapshot) -> Option<Self> {
+    fn of(
+        change: &Change,
+        snapshots: &[Arc<Snapshot>],
+        present: &Snapshot,
+        all: &[Change],
+    ) -> Option<Self> {
         let path = Path::new(&change.subject);
         if !path.is_absolute() || layout::is_packaged(path) {
             return None;
@@ -134,7 +139,7 @@ impl Revert {
         let found = path::resolve(path, Last::Keep).ok();
         let found = found.filter(|found| found.path() == path)?;
         let towards = |snapshot: &Arc<Snapshot>| {
-            let revert = Self::towards(snapshot, change.part, &found)?;
+            let revert = Self::towards(snapshot, change.part, &found, all)?;
             let origin = match revert.goal {
                 Goal::Absent if change.kind != Kind::Added => return None,
                 Goal::Absent => present.origins.get(path),
@@ -180,7 +185,7 @@ impl Revert {
             || found.is_ok_and(|found| found.require(access).is_ok())
     }
 
-    fn towards(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Self> {
+    fn towards(snapshot: &Snapshot, part: Part, found: &Resolved, all: &[Change]) -> Option<Self> {
         let (path, now) = (found.path(), found.metadata().ok());
         let (current, goal) = match part {
             Part::Permissions => (Goal::Attributes(now?.into()), permissions(snapshot, found)?),
@@ -190,7 +195,7 @@ impl Revert {
                 (is_disposable && now.is_none()).then_some((Goal::Absent, Goal::Directory))?
             }
             Part::Release | Part::Definition | Part::Configuration => {
-                (current(found)?, content(snapshot, part, found)?)
+                (current(found)?, content(snapshot, part, found, all)?)
             }
             Part::Mount | Part::Network | Part::Role => return None,
         };
@@ -230,14 +235,23 @@ fn current(found: &Resolved) -> Option<Goal> {
     })
 }
 
-fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
+/// Returns the known good state of a file or link. `all` are the service's changes.
+fn content(snapshot: &Snapshot, part: Part, found: &Resolved, all: &[Change]) -> Option<Goal> {
     let path = found.path();
     if snapshot.unloaded.contains(&path) {
         return None;
     }
     if let Some(link) = snapshot.links.get(&path) {
         let target = path::resolve(path.parent()?.join(&link.target), Last::Follow).ok()?;
-        let can_return = part != Part::Release && snapshot.files.contains_key(&target.path());
+
+        // A deleted release is a change of its own only while a deploy is being undone.
+        let real = target.path();
+        let is_it =
+            |change: &Change| change.state != State::Good && real == Path::new(&change.subject);
+        let can_return = match part {
+            Part::Release => snapshot.trees.contains_key(&real) && all.iter().any(is_it),
+            _ => snapshot.files.contains_key(&real),
+        };
         let leads_somewhere = target.metadata().is_ok() || can_return;
         return leads_somewhere.then(|| Goal::Link(link.target.clone(), link.attributes));
     }

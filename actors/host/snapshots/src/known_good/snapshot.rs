@@ -133,7 +133,7 @@ impl Snapshot {
     }
 
     /// Returns the ID of its container's image.
-    pub(super) fn image_id(&self) -> Option<&str> {
+    pub fn image_id(&self) -> Option<&str> {
         super::versions::image_id(self.image.as_ref()?)
     }
 
@@ -193,6 +193,25 @@ impl Snapshot {
             [Some(_), Some(_)] => version(self) == version(other),
             _ => false,
         }
+    }
+
+    /// Returns whether another snapshot has the same code, packages and image.
+    pub(super) fn has_release_of(&self, other: &Self) -> bool {
+        let versions = |of: &Self| {
+            let trees = of.trees.iter();
+            Vec::from_iter(trees.map(|(root, tree)| (root.clone(), tree.deployed_at)))
+        };
+        let mut files = self.files.iter();
+        files.all(|(path, file)| file.part != Part::Release || self.has_same_file(other, path))
+            && versions(self) == versions(other)
+            && (self.image_id(), &self.package) == (other.image_id(), &other.package)
+    }
+
+    /// Returns whether a path is one of its trees, files or links.
+    pub fn holds(&self, path: &Path) -> bool {
+        self.trees.contains_key(path)
+            || self.files.contains_key(path)
+            || self.links.contains_key(path)
     }
 
     /// Returns whether this is the same state as an earlier snapshot, perhaps with more knowledge.

@@ -12,7 +12,7 @@ mod rejections;
 mod restores;
 mod unused;
 
-pub use deploys::{Announced, Bar};
+pub use deploys::{Announced, Bar, Consent};
 pub use rejections::Rejections;
 
 use super::data::Servers;
@@ -73,6 +73,8 @@ struct Entry {
     usual_memory: Option<u64>,
     deploy: Option<Announced>,
     bar: Option<Bar>,
+    /// When the watch of a deploy last found it working.
+    proven_at: Option<Timestamp>,
 }
 
 impl Entry {

@@ -7,6 +7,7 @@ mod describe;
 mod extent;
 pub(super) mod git;
 mod history;
+pub(super) mod linked;
 mod outline;
 pub(crate) mod roots;
 mod versions;
@@ -53,6 +54,8 @@ pub struct Tree {
     pub is_live: bool,
     /// What the service writes in it.
     pub data: BTreeSet<String>,
+    /// The places outside it to which its links lead, as in `shared/`. Release 0.13 did not record them.
+    pub(super) linked: Option<Vec<(PathBuf, Control)>>,
     /// The object that holds its [`Manifest`].
     pub manifest: Option<Digest>,
     /// Identifies the metadata of all of its files.
@@ -157,10 +160,12 @@ impl Tree {
     /// Records the current files, unless code has changed after `worked_at`, the time up to which
     /// the service is known to work with it.
     pub fn record(&mut self, store: &Store, root: &Path, worked_at: Timestamp) -> io::Result<()> {
-        if self.gap.is_none() && store.was_listed_since(self.listing, worked_at) {
+        let is_complete = self.gap.is_none() && self.linked.is_some();
+        if is_complete && store.was_listed_since(self.listing, worked_at) {
             return Ok(());
         }
         let mut listing = Listing::read(store, self, root)?;
+        self.linked = Some(linked::find(self, root, &listing));
         if self.listing == Some(listing.digest) && self.gap.is_none() {
             return Ok(());
         }

@@ -53,6 +53,7 @@ pub(super) fn image_id(image: &str) -> Option<&str> {
 /// Reports how a container's image and settings differ from a snapshot.
 pub(crate) fn of_container(service: &ServiceName, old: &Snapshot, new: &Container) -> Vec<Change> {
     let image = differing(service, IMAGE, &old.image, &Some(new.image.clone()));
+    let image = image.filter(|_| old.image_id() != image_id(&new.image));
     let settings = old
         .container
         .iter()

@@ -161,6 +161,17 @@ impl Inventory {
         });
     }
 
+    /// Forgets these services, unless they run.
+    pub fn forget_stopped(&mut self, names: &BTreeSet<String>) {
+        let stays = |name: &str, since: Option<Timestamp>| since.is_none() || !names.contains(name);
+        self.servers
+            .retain(|one| stays(&one.name, one.missing_since));
+        self.applications
+            .retain(|one| stays(one.name(), one.missing_since));
+        self.containers
+            .retain(|one| stays(&one.service, one.missing_since));
+    }
+
     fn free_name(&self, server: &Server, taken: &[String]) -> String {
         let software = server.software();
         let numbers = server.port().map(u32::from).into_iter().chain(2..);

@@ -49,6 +49,11 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Deployer, Reach::Any)
             .body(json::<crate::BeginDeployRequest>())
             .json(crate::deploys::begin),
+        post("/v1/deploys/check", "check_deploy")
+            .about("Returns whether Hale could undo a deploy that began now, and why not")
+            .needs(Role::Deployer, Reach::Any)
+            .body(json::<crate::BeginDeployRequest>())
+            .json(crate::deploys::check),
         post("/v1/deploys/follow", "follow_deploy")
             .about("Returns the state of a deploy; with `exit`, ends its steps and starts the watch")
             .needs(Role::Deployer, Reach::Any)

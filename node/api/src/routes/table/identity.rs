@@ -15,6 +15,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/whoami", "whoami")
             .about("Returns the caller's identity, role and scope")
             .needs(Role::Metrics, Reach::Any)
+            .for_deployers()
             .json(async |c| Ok(Identity::from(c.caller()?))),
         get("/v1/users", "users")
             .about("Lists users and OIDC sessions, without their tokens")

@@ -85,7 +85,7 @@ pub(super) async fn run(args: RunArgs, globals: &Globals, out: &Out) -> Exit {
     let (running, ended) = oneshot::channel();
     let command = async {
         let result =
-            hale_host::foreground::run(&args.command, std::process::Stdio::inherit()).await;
+            hale_host::foreground::run(&args.command, &[], std::process::Stdio::inherit()).await;
         drop(running);
         result
     };

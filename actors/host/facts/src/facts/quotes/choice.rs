@@ -126,7 +126,7 @@ pub(super) struct Quote {
     pub(super) text: String,
     count: usize,
     /// Whether it is an error or a warning.
-    is_complaint: bool,
+    pub(super) is_complaint: bool,
     /// Whether it is quoted only for lack of any better line.
     is_merely_new: bool,
     is_of_client: bool,

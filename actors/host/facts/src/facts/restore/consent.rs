@@ -53,6 +53,14 @@ pub(super) fn tie(
 impl Planner<'_> {
     /// Measures the rows `failure` and `cause`.
     pub(super) fn measure_verdict(&self, safety: &mut Safety) {
+        safety.objects(Question::Cause, self.other_cause.clone());
+
+        // The team has said what it intends.
+        let consent = self.consent.as_ref().and_then(|deploy| deploy.consent);
+        if consent.is_some_and(|consent| consent.fails_check || consent.is_requested) {
+            return;
+        }
+
         let fault = self.fault;
         let answer = fault
             .status
@@ -67,7 +75,6 @@ impl Planner<'_> {
         let has_moved = fault.is_running && fault.is_silent && fault.has_moved;
         let why = "the service listens on a new address, which may be intended";
         safety.objects(Question::Failure, has_moved.then(|| why.into()));
-        safety.objects(Question::Cause, self.other_cause.clone());
     }
 
     /// Waives every `unknown`, and the rows `scope` and `rest`. The rows keep their answers, for the record.
@@ -76,6 +83,7 @@ impl Planner<'_> {
             return;
         };
         restore.deploy = Some(deploy.id.clone());
+        restore.companions = deploy.stopped.iter().map(ToString::to_string).collect();
 
         let objecting = restore.safety.iter().filter(|row| {
             row.answer == Answer::Objects
@@ -84,18 +92,20 @@ impl Planner<'_> {
         let reasons = Vec::from_iter(objecting.flat_map(|row| row.reasons.clone()));
         restore.objection = (!reasons.is_empty()).then(|| reasons.join("; "));
 
-        // A worker that has loaded the same release would keep it in memory.
+        // A worker that has loaded the same release would keep it in memory. So would PHP-FPM, whose
+        // cache has the files by their earlier paths.
         for (release, snapshots) in self.store.releases_since(deploy.began_at) {
             let name = release.service.to_string();
             if release.service != *self.service
                 && release.state != State::Pending
+                && !deploy.idle.contains(&release.service)
                 && restore
                     .tied
                     .iter()
                     .any(|own| own.subject == release.subject)
-                && snapshots
-                    .first()
-                    .is_some_and(|other| !other.is_live(release.subject.as_ref()))
+                && snapshots.first().is_some_and(|other| {
+                    !other.is_live(release.subject.as_ref()) || other.runs_scripts_of(self.latest)
+                })
                 && !restore.companions.contains(&name)
             {
                 restore.companions.push(name);

@@ -32,20 +32,44 @@ impl Planner<'_> {
         let upgrades = || chosen.iter().filter_map(|one| one.upgrade.as_ref());
         let staged = staged.chain(upgrades().filter_map(|upgrade| upgrade.began_at));
         let first_at = tied.iter().map(|change| change.at).chain(staged).min();
+
+        // A script can convert the data before it writes any code. A requested return may know only
+        // when the earlier release began to work, and not when it was replaced.
+        let announced = self.consent.as_ref();
+        let began_at = announced
+            .filter(|deploy| deploy.base != Some(deploy.began_at) || first_at.is_none())
+            .map(|deploy| deploy.began_at);
         let first_at = first_at
-            .or(self.consent.as_ref().map(|deploy| deploy.began_at))
+            .into_iter()
+            .chain(began_at)
+            .min()
             .unwrap_or_default();
+        let mut listed = announced.and_then(|deploy| deploy.data.as_deref().cloned());
 
         if let Some(stores) = &self.stores {
             self.measure_stores(stores, safety);
         }
 
-        let volumes = upgrades().flat_map(|upgrade| &upgrade.volumes);
+        let volumes = upgrades()
+            .flat_map(|upgrade| &upgrade.volumes)
+            .chain(&self.volumes);
         let mut places = Vec::from_iter(volumes.map(|path| (path.clone(), Control::default())));
         for Deploy {
-            tree, root, delta, ..
+            tree,
+            root,
+            delta,
+            is_in_place,
         } in deploys
         {
+            let rewritten = delta
+                .context
+                .rewritten
+                .iter()
+                .map(|name| tree::at(root, name));
+            if let Some(listed) = listed.as_mut().filter(|_| *is_in_place) {
+                listed.extend(rewritten.filter(|file| hale_host::path::is_file(file)));
+            }
+
             let data = delta.left.iter().chain(&tree.data);
             // The row `scope` judges a program that was changed separately, whatever its name is.
             let kept = &delta.context.kept;
@@ -57,7 +81,10 @@ impl Planner<'_> {
             .iter()
             .for_each(|deploy| measure_contents(deploy, safety));
 
-        match self.latest.data_written_since(first_at, places) {
+        match self
+            .latest
+            .data_written_since(first_at, listed.as_ref(), places)
+        {
             Ok(file) => {
                 let why = file.map(|file| {
                     let file = file.display();

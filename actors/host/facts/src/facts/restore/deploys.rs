@@ -60,6 +60,7 @@ impl Planner<'_> {
                 };
 
                 match delta {
+                    Ok(delta) if delta.context.is_pruned => {}
                     Ok(delta) => all.push(Deploy {
                         tree,
                         root,

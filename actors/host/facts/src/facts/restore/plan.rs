@@ -35,6 +35,8 @@ pub(super) struct Planner<'a> {
     pub(super) rejections: Rejections,
     /// The service's stores as they are now, if a release is at stake.
     pub(super) stores: Option<Stores>,
+    /// The places on the host to which its container writes, if a deploy is being undone.
+    pub(super) volumes: Vec<std::path::PathBuf>,
     /// The failed deploy whose author consents to the restore.
     pub(super) consent: Option<hale_snapshots::known_good::Announced>,
     /// What else may have caused that failure.
@@ -49,7 +51,7 @@ impl Planner<'_> {
         reverts: &[Vec<Revert>],
     ) -> Restore {
         let (mut restore, mut chosen) = (Restore::default(), Vec::<Revert>::new());
-        let (mut is_partial, mut safety) = (false, Safety::default());
+        let (mut unheld, mut safety) = (None, Safety::default());
         let mut tied = vec![];
         for ((suspect, tie), ways) in suspects.iter().zip(ties).zip(reverts) {
             // A change away from a rejected state is Hale's own restore.
@@ -91,7 +93,9 @@ impl Planner<'_> {
                 }
             }
             // The earlier version does not use what has been added.
-            is_partial |= ways.is_empty() && change.kind != Kind::Added;
+            if ways.is_empty() && change.kind != Kind::Added {
+                unheld.get_or_insert_with(|| change.subject.clone());
+            }
             restore.doubt = restore.doubt.or(tie.doubt.map(str::to_owned));
             restore.fails_test |= tie.is_tested;
             restore.needs_auto_revert |= match change.part {
@@ -106,11 +110,20 @@ impl Planner<'_> {
             return restore;
         }
 
-        if is_partial || chosen.len() > MAX_REVERTS {
-            chosen.clear();
-        }
+        let is_partial = unheld.is_some();
         if restore.tied.iter().any(Change::is_upgrade) {
             restore.obstacle = self.obstacle.as_deref().map(excerpt);
+        }
+        let lack = match (&restore.obstacle, unheld) {
+            (Some(why), _) => format!("there is no way back: {why}"),
+            (None, Some(subject)) => {
+                format!("Hale does not hold the earlier version of {subject} whole")
+            }
+            (None, None) if chosen.is_empty() => "Hale cannot take back what was added".into(),
+            (None, None) => format!("more than {MAX_REVERTS} paths have changed"),
+        };
+        if is_partial || chosen.len() > MAX_REVERTS {
+            chosen.clear();
         }
         chosen.sort_by(|a, b| (a.part, &a.path).cmp(&(b.part, &b.path)));
         restore.parts = chosen
@@ -122,17 +135,17 @@ impl Planner<'_> {
         restore.withdrawal = chosen
             .iter()
             .find_map(|one| one.withdrawal.as_deref().map(excerpt));
-        self.measure(&mut restore, (suspects, &tied), &chosen, safety);
+        self.measure(&mut restore, (suspects, &tied), (&chosen, lack), safety);
         restore.actions = chosen.into_iter().map(|one| one.description).collect();
         restore
     }
 
-    /// Completes the answers.
+    /// Completes the answers. `lack` says why nothing is chosen, if that is so.
     fn measure(
         &self,
         restore: &mut Restore,
         (suspects, tied): (&[Suspect], &[&Suspect]),
-        chosen: &[Revert],
+        (chosen, lack): (&[Revert], String),
         mut safety: Safety,
     ) {
         let deploys = self.deploys(chosen, &mut safety);
@@ -174,10 +187,7 @@ impl Planner<'_> {
         );
         safety.objects(
             Question::Undo,
-            (chosen.is_empty() && !tied.is_empty()).then(|| match &restore.obstacle {
-                Some(why) => format!("there is no way back: {why}"),
-                None => "Hale does not hold the earlier version whole".into(),
-            }),
+            (chosen.is_empty() && !tied.is_empty()).then_some(lack),
         );
 
         let age = rest::age(suspects, chosen);
@@ -246,13 +256,14 @@ impl Planner<'_> {
 
     /// Recognizes a change that Hale has undone before, by its content or by its error.
     fn note_return(&self, revert: &Revert, change: &mut Change, restore: &mut Restore) {
+        // Its author has asked for this undo too, and the next release is another one whatever its error is.
+        if self.consent.is_some() {
+            return;
+        }
+
         let evidence = change.evidence.get_or_insert_default();
         let signature = signature(&change.subject, evidence);
         restore.signatures.push(signature.to_string());
-        if self.consent.is_some() {
-            // Its author has asked for this undo too.
-            return;
-        }
         if let Some(at) = [revert.fingerprint, signature]
             .iter()
             .find_map(|key| self.rejections.get(key))

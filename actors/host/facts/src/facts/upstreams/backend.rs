@@ -37,7 +37,7 @@ pub async fn is_intact_proxy_of(proxy: &Target, backend: &Target, snapshots: &St
 }
 
 /// Returns where a service listens when it is healthy.
-fn addresses(target: &Target, snapshots: &Store) -> BTreeSet<Upstream> {
+pub(crate) fn addresses(target: &Target, snapshots: &Store) -> BTreeSet<Upstream> {
     let mut all = BTreeSet::new();
     let port = target.number("port").and_then(|port| port.try_into().ok());
     all.extend(port.map(Upstream::Port));

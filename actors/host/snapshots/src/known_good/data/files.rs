@@ -3,13 +3,15 @@
 use super::{Schemas, sqlite};
 use crate::known_good::compare::{Presence, presence};
 use crate::known_good::snapshot::{changed_at, modified_at};
+use crate::known_good::tree::linked::{MAX_LINKS, data_behind};
 use crate::known_good::{Purpose, Snapshot, layout, tree};
 use hale_host::path::{self, Control, Last, Resolved};
 use hale_model::Timestamp;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::Metadata;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 const MAX_ENTRIES: usize = 100_000;
 /// How many entries, nearest the top, are examined for databases and damage.
@@ -18,6 +20,15 @@ const MAX_OPENED: usize = 300;
 const DISPOSABLE_DIRECTORIES: &str =
     "cache .cache tmp temp log logs run locks sessions __pycache__ .git";
 const DISPOSABLE_FILES: &str = "lock lck tmp swp";
+/// Laravel compiles its templates into this directory of `storage/`.
+const COMPILED_TEMPLATES: &str = "framework/views";
+/// The directory in which pm2 keeps its own state. Each program inherits a variable that names it.
+const SUPERVISOR_HOME: &str = ".pm2";
+/// A file that was written this long after its creation has been rewritten.
+const CREATION_PERIOD: Duration = Duration::from_secs(2);
+
+/// The paths of a service's data files at one time.
+pub type DataListing = BTreeSet<PathBuf>;
 
 fn is_disposable(path: &Path) -> bool {
     let name = layout::name(path);
@@ -26,6 +37,14 @@ fn is_disposable(path: &Path) -> bool {
         || layout::is_in(DISPOSABLE_DIRECTORIES, name)
         || layout::has_extension(path, DISPOSABLE_FILES)
         || name.ends_with("-shm")
+        || path.ends_with(COMPILED_TEMPLATES)
+        || path.iter().any(|part| part == SUPERVISOR_HOME)
+}
+
+/// Returns whether SQLite writes its changes there first. It deletes such a file when it is done.
+fn is_sqlite_log(path: &Path) -> bool {
+    let name = layout::name(path);
+    name.ends_with("-wal") || name.ends_with("-journal")
 }
 
 /// A data file, with the accounts that led Hale to it.
@@ -42,6 +61,27 @@ impl Entry {
         path::resolve_for(&self.named_by, path, Last::Keep)?.open()
     }
 
+    fn created_at(&self) -> Option<Timestamp> {
+        self.metadata.created().ok().map(hale_host::time::timestamp)
+    }
+
+    fn is_written_since(&self, at: Timestamp) -> bool {
+        match self.created_at() > Some(at) {
+            true => self.metadata.len() > 0,
+            false => modified_at(&self.metadata).min(changed_at(&self.metadata)) > at,
+        }
+    }
+
+    /// Returns whether the service may have added it for a client since a time, at which it had these files.
+    fn is_upload(&self, at: Timestamp, earlier: &DataListing, known: &Snapshot) -> bool {
+        let directory = || path::metadata(self.path.parent()?).ok();
+        let owner = Some(self.metadata.uid());
+        !earlier.contains(&self.path)
+            && !is_sqlite_log(&self.path)
+            && self.created_at().is_none_or(|created_at| created_at > at)
+            && (owner == known.worker || owner == directory().map(|found| found.uid()))
+    }
+
     fn is_sqlite(&self) -> bool {
         let mut start = [0; 16];
         self.open("")
@@ -49,6 +89,34 @@ impl Entry {
             .is_ok()
             && start == *sqlite::MAGIC
     }
+}
+
+fn has_code(known: &Snapshot, path: &Path) -> bool {
+    let mut roots = known.trees.keys();
+    roots.any(|root| root.starts_with(path) || path.starts_with(root))
+}
+
+/// Returns the places in which a service has data, each with the accounts that name it.
+fn places(known: &Snapshot) -> impl Iterator<Item = (PathBuf, Control)> {
+    let places = known.places.iter().filter(|(path, place)| {
+        // A script that the service may write to is recorded as a place too.
+        let is_release = (place.is_directory || layout::is_code(path)) && has_code(known, path);
+        place.purpose == Purpose::Data && !is_release
+    });
+    let places = places
+        .filter_map(|(path, _)| Some((path.clone(), known.origins.get(path)?.named_by.clone())));
+
+    let in_trees = known.trees.iter().flat_map(|(root, tree)| {
+        tree.data
+            .iter()
+            .map(|name| (tree::at(root, name), tree.named_by.clone()))
+    });
+    let linked = known
+        .trees
+        .values()
+        .flat_map(|tree| tree.linked.iter().flatten());
+    let linked = linked.filter(|(path, _)| !has_code(known, path)).cloned();
+    places.chain(in_trees).chain(linked)
 }
 
 /// Visits the data files, breadth first, until one has a result. The error names a place that could
@@ -59,25 +127,8 @@ fn find<T>(
     mut room: usize,
     mut visit: impl FnMut(Entry) -> Option<T>,
 ) -> Result<Option<T>, PathBuf> {
-    let has_code = |path: &Path| {
-        known
-            .trees
-            .keys()
-            .any(|root| root.starts_with(path) || path.starts_with(root))
-    };
-    let places = known.places.iter().filter(|(path, place)| {
-        // A script that the service may write to is recorded as a place too.
-        let is_release = (place.is_directory || layout::is_code(path)) && has_code(path);
-        place.purpose == Purpose::Data && !is_release
-    });
-    let places = places
-        .filter_map(|(path, _)| Some((path.clone(), known.origins.get(path)?.named_by.clone())));
-    let in_trees = known.trees.iter().flat_map(|(root, tree)| {
-        tree.data
-            .iter()
-            .map(|name| (tree::at(root, name), tree.named_by.clone()))
-    });
-    let mut queue = VecDeque::from_iter(BTreeMap::from_iter(places.chain(in_trees).chain(more)));
+    let mut links = 0..MAX_LINKS;
+    let mut queue = VecDeque::from_iter(BTreeMap::from_iter(places(known).chain(more)));
     let (mut seen, mut unread) = (BTreeSet::new(), None);
     while let Some((path, named_by)) = queue.pop_front() {
         if is_disposable(&path) || known.files.contains_key(&path) || !seen.insert(path.clone()) {
@@ -101,10 +152,14 @@ fn find<T>(
             }
         };
         entries.sort_by(|a, b| a.0.cmp(&b.0));
+
         for (below, metadata) in entries {
             room = room.checked_sub(1).ok_or_else(|| path.clone())?;
             if metadata.is_dir() {
                 queue.push_back((below, named_by.clone()));
+            } else if metadata.is_symlink() && !is_disposable(&below) && links.next().is_some() {
+                let target = data_behind(&named_by, &below);
+                queue.extend(target.filter(|(target, _)| !has_code(known, target)));
             } else if metadata.is_file()
                 && !is_disposable(&below)
                 && !known.files.contains_key(&below)
@@ -145,10 +200,8 @@ impl Snapshot {
         let volumes = volumes.into_iter().map(|path| (path, Control::default()));
         let mut files = BTreeSet::new();
         let _ = find::<()>(&self, volumes.collect(), MAX_OPENED, |entry| {
-            // SQLite deletes its logs when it closes a database.
-            let is_log = ["-wal", "-journal"].map(|end| layout::name(&entry.path).ends_with(end));
             if entry.metadata.len() > 0
-                && is_log == [false; 2]
+                && !is_sqlite_log(&entry.path)
                 && layout::is_recordable(&entry.path)
             {
                 files.insert(entry.path);
@@ -179,23 +232,44 @@ impl Snapshot {
         self.data_files.iter().map(PathBuf::as_path).find(is_gone)
     }
 
-    /// Returns a data file that was written after a time. `more` are further places with data.
+    /// Lists all of its data files, unless they cannot be read whole. `more` are further places with data.
+    pub fn list_data(&self, more: Vec<(PathBuf, Control)>) -> Option<DataListing> {
+        let mut all = DataListing::new();
+        let add = |entry: Entry| -> Option<()> {
+            all.extend((!is_sqlite_log(&entry.path)).then_some(entry.path));
+            None
+        };
+        find(self, more, MAX_ENTRIES, add).ok()?;
+        Some(all)
+    }
+
+    /// Returns a data file that was written after a time. With the files that it had at that time, a
+    /// client's upload does not count, and a file that is gone does.
     pub fn data_written_since(
         &self,
         at: Timestamp,
+        earlier: Option<&DataListing>,
         more: Vec<(PathBuf, Control)>,
     ) -> Result<Option<PathBuf>, PathBuf> {
-        find(self, more, MAX_ENTRIES, |entry| {
-            let is_new = entry
-                .metadata
-                .created()
-                .ok()
-                .map(hale_host::time::timestamp)
-                > Some(at);
-            let is_written =
-                is_new || modified_at(&entry.metadata).min(changed_at(&entry.metadata)) > at;
-            (is_written && (entry.metadata.len() > 0 || !is_new)).then_some(entry.path)
-        })
+        let written = find(self, more, MAX_ENTRIES, |entry| {
+            let is_upload = || earlier.is_some_and(|all| entry.is_upload(at, all, self));
+            (entry.is_written_since(at) && !is_upload()).then_some(entry.path)
+        })?;
+        let mut earlier = earlier.into_iter().flatten();
+        Ok(written.or_else(|| earlier.find(|file| path::is_absent(file)).cloned()))
+    }
+
+    /// Returns a data file whose content was changed in place after a time.
+    pub fn data_updated_since(
+        &self,
+        at: Timestamp,
+        more: Vec<(PathBuf, Control)>,
+    ) -> Option<PathBuf> {
+        let updated = find(self, more, MAX_ENTRIES, |entry| {
+            let age = modified_at(&entry.metadata).since(entry.created_at()?);
+            (entry.is_written_since(at) && age > CREATION_PERIOD).then_some(entry.path)
+        });
+        updated.ok()?
     }
 
     /// Returns a data file that has changed since the last good start, and is no longer valid in its

@@ -31,7 +31,7 @@ pub(crate) struct Line {
     /// The values that may be secrets, including those shown as code. Comments are not among them.
     pub(super) hidden: Vec<String>,
     /// Whether a name marks them as secrets.
-    pub(super) is_sensitive: bool,
+    pub(in crate::known_good) is_sensitive: bool,
     /// The quotation mark that the line leaves open.
     open_quote: Option<char>,
     /// Whether its current values are the names of modules.

@@ -107,6 +107,36 @@ fn uncopied(package: &Package, why: &str) -> String {
 }
 
 impl Snapshot {
+    /// Returns why an upgrade of the packages that hold its own code could not be undone now.
+    pub async fn package_obstacle(&self, store: &Store) -> Option<String> {
+        // An application's deploy does not upgrade its interpreter or its server.
+        let mut trees = self.trees.values();
+        let mut labels =
+            BTreeSet::from_iter(trees.clone().filter_map(|tree| tree.package.as_ref()));
+        if trees.all(|tree| tree.package.is_some()) {
+            labels.extend(self.owners.iter().flat_map(|all| all.values()));
+            labels.extend(self.package.as_ref().filter(|_| labels.is_empty()));
+        }
+
+        for label in labels {
+            let Some(build) = self.builds.get(label) else {
+                return Some(format!(
+                    "Hale restores only packages that dpkg lists, and not {label}"
+                ));
+            };
+            for package in build {
+                let is_here = store
+                    .package_file(package)
+                    .or_else(|| apt::cached(package))
+                    .is_some();
+                if !is_here && !matches!(Box::pin(apt::offer(package)).await, Ok(Some(_))) {
+                    return Some(unavailable(package));
+                }
+            }
+        }
+        None
+    }
+
     /// Returns for each of its packages why an upgrade could not be undone, or `None` if it could.
     pub fn package_gaps(&self, store: &Store) -> Vec<Option<String>> {
         let gap = |label: &String| {

@@ -84,6 +84,10 @@ pub struct Context {
     pub replaced: Vec<(String, bool)>,
     /// A dependency that is the client of a store other than an SQL database.
     pub store_client: Option<String>,
+    /// The files among those that are left which the known good version had too.
+    pub rewritten: Vec<String>,
+    /// Whether the whole tree was deleted, as by a script that prunes old releases.
+    pub is_pruned: bool,
 }
 
 impl Tree {
@@ -100,17 +104,30 @@ impl Tree {
     fn compare_at(&self, store: &Store, root: &Path, place: Place) -> io::Result<Arc<Delta>> {
         static CACHE: Mutex<VecDeque<([Digest; 2], Arc<Delta>)>> = Mutex::new(VecDeque::new());
         let manifest = self.manifest.ok_or(io::ErrorKind::NotFound)?;
+        if place == Place::Same
+            && hale_host::path::is_absent(root)
+            && let Some(deploy) = store.deploy_of(root).filter(|one| one.consent.is_some())
+        {
+            let known = store.objects().json(&manifest)?;
+            return Ok(Arc::new(Delta::of_pruned(known, deploy.began_at)));
+        }
+
         let listing = Listing::read(store, self, root)?;
         if self.listing == Some(listing.digest) {
             store.note_listing(listing.digest);
             return Ok(Arc::default());
         }
-        // `git status` rewrites the index.
+
+        // `git status` rewrites the index, and an announcement says which writes are one deploy.
         let index = git::read(self, root, git::INDEX).unwrap_or_default();
-        let key = [
-            manifest,
-            Digest::of_parts(&[listing.digest.as_bytes(), &index, &[place as u8]]),
+        let deploy = store.deploy_of(root).map(|one| one.id).unwrap_or_default();
+        let parts = [
+            listing.digest.as_bytes(),
+            &index[..],
+            deploy.as_bytes(),
+            &[place as u8],
         ];
+        let key = [manifest, Digest::of_parts(&parts)];
         if let Some((_, delta)) = lock(&CACHE).iter().find(|(known, _)| *known == key) {
             return Ok(Arc::clone(delta));
         }
@@ -145,6 +162,27 @@ impl Tree {
 }
 
 impl Delta {
+    /// Describes a tree that a deploy has deleted. Only the undo of that deploy creates one again.
+    fn of_pruned(known: Manifest, at: Timestamp) -> Self {
+        let step = |(name, (state, _, modified_at))| Step {
+            name,
+            states: [state, Goal::Absent],
+            modified_at: [Some(modified_at), None],
+        };
+        Self {
+            steps: known.files.into_iter().map(step).collect(),
+            directories: [known.directories, BTreeMap::new()],
+            summary: "was deleted".into(),
+            first_at: at,
+            last_at: at,
+            context: Context {
+                is_pruned: true,
+                ..Context::default()
+            },
+            ..Self::default()
+        }
+    }
+
     pub(super) fn between(
         store: &Store,
         tree: &Tree,
@@ -177,8 +215,10 @@ impl Delta {
             (Place::Same, None) => extent::of_burst(&files),
         };
 
-        let marks = match store.deploy_began_at(root).filter(|_| place == Place::Same) {
-            Some(began_at) => extent::of_announced(&files, marks, began_at, moved_at.is_some()),
+        let marks = match store.deploy_of(root).filter(|_| place == Place::Same) {
+            Some(deploy) => {
+                extent::of_announced(&files, marks, deploy.began_at, moved_at.is_some())
+            }
             None => marks,
         };
 
@@ -247,6 +287,9 @@ impl Delta {
             });
             self.written.insert(directory.unwrap_or(name).into());
         }
+        self.context
+            .rewritten
+            .extend((!is_added).then(|| name.clone()));
         self.left.push(file.step.name);
     }
 
