@@ -137,6 +137,7 @@ def deploy_dropped_connection(shop):
 @layout(f"{LINKED}; do jobs /srv/shop/current")
 def deploy_worker(shop):
     """A worker that runs the same release decides too, although the deploy does not name it."""
+    shop.host.wait_until("hale deploy --check --service shop-jobs")
     shop.run("do release 2 jobs")
     shop.deploy(f"{SWITCH} shop-jobs", UNDONE, 1, "shop-jobs", "the mailer is not installed")
     shop.lab.insist(shop.run("cat /run/jobs/release") == "1", "the worker has another release")
@@ -363,6 +364,11 @@ def deploy_account(shop):
     token = shop.host.hale("user add ci --role deployer --service shop")["token"]
     runner = f"runuser --user ci -- env --chdir=/ HALE_TOKEN={token} "
     shop.expect(f"{runner}hale whoami", WORKS, "deployer")
+
+    # The new owner came after the service's start, so Hale cannot tell which version runs.
+    shop.expect(f"{runner}hale deploy --service shop --check", REFUSED, "restart shop once")
+    shop.run("systemctl restart shop")
+    shop.host.wait_until("hale deploy --check --service shop")
 
     shop.run("do release 2; echo 60 >/run/delay")
     with ThreadPoolExecutor(1) as pool:

@@ -70,6 +70,11 @@ async fn of_files(facts: &Facts, known: &Arc<Snapshot>) -> Option<String> {
         return Some(format!("{name} has no `unit` or `restart_command`"));
     } else if known.files.is_empty() && known.trees.is_empty() {
         return Some(format!("Hale has found no files of {name}"));
+    } else if let Some(file) = known.unloaded.first() {
+        return Some(format!(
+            "{} changed after {name} started, and before Hale had a copy; restart {name} once",
+            file.display()
+        ));
     }
 
     // A program that is too large for a snapshot is skipped too, but a tree or a package holds it.

@@ -6,6 +6,7 @@ use crate::known_good::{Snapshot, Store};
 use hale_host::{blocking, systemd};
 use hale_model::ServiceName;
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The limits of the time between two attempts to get a missing package. It doubles.
@@ -113,10 +114,16 @@ impl Snapshot {
         let mut trees = self.trees.values();
         let mut labels =
             BTreeSet::from_iter(trees.clone().filter_map(|tree| tree.package.as_ref()));
-        if trees.all(|tree| tree.package.is_some()) {
-            labels.extend(self.owners.iter().flat_map(|all| all.values()));
-            labels.extend(self.package.as_ref().filter(|_| labels.is_empty()));
-        }
+        let is_all_packaged = trees.all(|tree| tree.package.is_some());
+        let is_server = |file: &Path| file.starts_with("/usr/bin") || file.starts_with("/usr/sbin");
+        let scripts = self.owners.iter().flatten();
+        let own = scripts.filter(|(file, _)| is_all_packaged || !is_server(file));
+        labels.extend(own.map(|(_, label)| label));
+        labels.extend(
+            self.package
+                .as_ref()
+                .filter(|_| is_all_packaged && labels.is_empty()),
+        );
 
         for label in labels {
             let Some(build) = self.builds.get(label) else {
