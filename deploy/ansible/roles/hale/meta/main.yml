@@ -1,6 +1,6 @@
 ---
 galaxy_info:
-  author: The founders of Hale
+  author: unspecified
   description: Installs Hale and forms a cluster
   license: Apache-2.0
   min_ansible_version: "2.14"
