@@ -9,4 +9,5 @@ mod language;
 mod modules;
 mod sources;
 mod step_types;
+mod thresholds;
 mod tidy;

@@ -1,4 +1,4 @@
-//! The rule for each source of evidence. `docs/sources/clients.md` prints this table.
+//! The rule for each source of evidence. `docs/thresholds.md` prints this table.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -175,10 +175,13 @@ mod tests {
             "A late heartbeat has not had its time since a restart.",
         ),
         (Source::Warning, "Your check program warns."),
-        (Source::Scrape, "A [scraped probe](outside.md) of it fails."),
+        (
+            Source::Scrape,
+            "A [scraped probe](sources/outside.md) of it fails.",
+        ),
         (
             Source::Alert,
-            "A critical [alert](outside.md) says that it is down.",
+            "A critical [alert](sources/outside.md) says that it is down.",
         ),
         (
             Source::Check,
@@ -262,10 +265,7 @@ mod tests {
     fn the_manual_prints_the_table() {
         const HEAD: &str = "| Observation | Counts | Pages | A client can cause it | Becomes the norm |\n\
                             | --- | --- | --- | --- | --- |\n";
-        let path = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../../docs/sources/clients.md"
-        );
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/thresholds.md");
         let page = std::fs::read_to_string(path).unwrap();
         let (before, rest) = page.split_once(HEAD).unwrap();
         let (_, after) = rest.split_once("\n\n").unwrap();
