@@ -266,15 +266,15 @@ fn relative_links_and_anchors_resolve() {
 }
 
 #[test]
-fn the_readme_lists_every_page_of_the_manual() {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    for page in markdown_files(&root().join("docs")) {
-        let link = format!("]({})", page.strip_prefix(root()).unwrap().display());
+fn the_index_lists_every_page_of_the_manual() {
+    let manual = root().join("docs");
+    let index = manual.join("README.md");
+    let links = Page::read(&index).relative_links();
+    for page in markdown_files(&manual) {
+        let is_listed = links.iter().any(|link| manual.join(link) == page);
         assert!(
-            readme
-                .lines()
-                .any(|line| line.starts_with('|') && line.contains(&link)),
-            "add {} to the table in README.md",
+            is_listed || page == index,
+            "add {} to docs/README.md",
             page.display()
         );
     }

@@ -1,4 +1,4 @@
-//! The table from a measured fault to its remedies. `docs/policy.md` prints it.
+//! The table from a measured fault to its remedies. `docs/decisions.md` prints it.
 
 use hale_model::cause::Kind;
 use std::time::Duration;

@@ -26,7 +26,7 @@ fn every_playbook_of_the_table_is_built_in_and_not_retired() {
 fn describe(fault: Fault, remedy: Remedy) -> String {
     match (remedy, fault) {
         (Remedy::Playbook(name), _) => format!("`{name}`"),
-        (Remedy::Extended(extension), _) => format!("[`{}`](repairs.md)", extension.name),
+        (Remedy::Extended(extension), _) => format!("[`{}`](#extended-repairs)", extension.name),
         (Remedy::Learned, _) => "[what ended it](autonomy.md#learned-fixes)".into(),
         (Remedy::LastResort, _) => format!("[`{LAST_RESORT}`](#the-restart-of-last-resort)"),
         (Remedy::Declared, Fault::TiedChange) => {
@@ -58,7 +58,7 @@ fn the_manual_prints_the_table() {
         table += &format!("| {number} | {fault} | {} |\n", remedies.join("; "));
     }
 
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/policy.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/decisions.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (before, rest) = page.split_once(BEGIN).unwrap();
     let (_, after) = rest.split_once(END).unwrap();

@@ -36,7 +36,7 @@ pub struct Renewal {
     /// A file whose certificate is in the last quarter of its life, and in its last 14 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expiring: Option<String>,
-    /// The only job that is [tied](repairs.md#certificates) to that file, if its timer is active
+    /// The only job that is [tied](decisions.md#certificates) to that file, if its timer is active
     /// and it neither runs nor has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,

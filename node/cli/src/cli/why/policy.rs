@@ -1,4 +1,4 @@
-//! Explains a decision step by step, in the terms of `docs/policy.md`.
+//! Explains a decision step by step, in the terms of `docs/decisions.md`.
 
 use super::Page;
 use crate::cli::out::Style;
