@@ -17,11 +17,6 @@ const ADMITTED: &[Admission<'static>] = &[
         "Ignoring the probes of a stopped container would hide a mistaken stop.",
     ),
     (
-        "tests/hosts/expected-failures.toml",
-        "deploy_hung_workers",
-        "Ignoring the work of replaced processes would interrupt a migration that runs in batches.",
-    ),
-    (
         "tests/remedies/expected-failures.toml",
         "probe/zone_not_served",
         "Restoring the file unasked would also interrupt a name server that still serves other zones.",

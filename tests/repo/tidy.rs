@@ -287,6 +287,7 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "executor/src/actions/restore/packages.rs",
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
+    "host/facts/src/release/images.rs",
     "host/services/src/feed.rs",
     "host/services/src/pings.rs",
     "host/services/src/health/answers/store.rs",

@@ -238,25 +238,20 @@ fn the_author_learns_before_the_command_whether_it_could_be_undone() {
         1,
         "no service",
     );
-    assert_exit(
-        shop.cli("deploy --service shop --check -- true"),
-        2,
-        "--check",
-    );
-    assert_exit(
-        shop.cli("deploy --service shop --no-undo --undo true -- true"),
-        2,
-        "--no-undo",
-    );
+
+    let marker = shop.scratch.text_path("ran");
+    let touch = |options: &str| {
+        let directory = shop.node.data_dir().display().to_string();
+        let line =
+            format!("deploy --service shop {options} --data-dir {directory} -- touch {marker}");
+        hale(&Vec::from_iter(line.split(' ')))
+    };
+    assert_exit(touch("--check"), 0, "could undo");
+    assert_exit(touch("--no-undo --undo true"), 2, "--no-undo");
 
     shop.cli("freeze --reason audit").succeeded();
-    assert_exit(shop.cli("deploy --service shop --check"), 4, "frozen");
-    let marker = shop.scratch.text_path("ran");
-    let line = format!(
-        "deploy --service shop --require-undo --data-dir {} -- touch {marker}",
-        shop.node.data_dir().display()
-    );
-    assert_exit(hale(&Vec::from_iter(line.split(' '))), 4, "frozen");
+    assert_exit(touch("--check"), 4, "frozen");
+    assert_exit(touch("--require-undo"), 4, "frozen");
     assert!(!std::path::Path::new(&marker).exists());
     assert_eq!(
         shop.node.get("/v1/audit/entries?kind=deploy")["entries"],

@@ -152,11 +152,13 @@ def deploy_worker(shop):
 
     shop.run("do release 4")
     shop.deploy(f"{SWITCH} shop-jobs", WORKS, 4)
+    shop.expect_no_page()
+
     shop.run("systemctl stop shop-jobs")
     shop.expect("hale deploy undo --service shop", WORKS)
     shop.expect_release(3)
-    shop.lab.insist(not shop.run("ls /run | grep jobs || true"), "the stopped worker was started")
-    shop.expect_no_page()
+    state = shop.run("systemctl show --value --property ActiveState shop-jobs")
+    shop.lab.insist(state == "inactive", "the stopped worker was started")
 
 
 @layout(f"{CHECKOUT}; do pull /srv/jobs; do jobs /srv/jobs")

@@ -244,8 +244,11 @@ mod tests {
 
     fn handovers(before: &str, after: &str, named: &str) -> Vec<String> {
         let (before, after) = (topology(before), topology(after));
-        let stopped = Vec::from_iter(before.0.keys().filter(|name| !after.has(name)).cloned());
-        let all = before.handovers(&after, &[named.parse().unwrap()], &stopped);
+        let named = [named.parse().unwrap()];
+        let behind = before.routes(&named).map(|(_, behind)| behind);
+        let own = named.iter().chain(behind);
+        let stopped = Vec::from_iter(own.filter(|name| !after.has(name)).cloned());
+        let all = before.handovers(&after, &named, &stopped);
         all.iter().map(ToString::to_string).collect()
     }
 

@@ -125,8 +125,15 @@ impl Snapshot {
                 .filter(|_| is_all_packaged && labels.is_empty()),
         );
 
+        // A snapshot gets its builds a few seconds after it is taken.
+        let mut builds = self.builds.clone();
+        if labels.iter().any(|label| !builds.contains_key(*label)) {
+            let installed = Box::pin(super::installed()).await.unwrap_or_default();
+            builds = super::builds(self, &installed);
+        }
+
         for label in labels {
-            let Some(build) = self.builds.get(label) else {
+            let Some(build) = builds.get(label) else {
                 return Some(format!(
                     "Hale restores only packages that dpkg lists, and not {label}"
                 ));
