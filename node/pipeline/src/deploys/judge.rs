@@ -63,7 +63,9 @@ pub(super) struct Judge {
     replacements: u64,
     first_restarts: Option<u64>,
     crashes: BTreeSet<Timestamp>,
+    /// How many measured looks in a row were slow, and how long the last one took.
     slow_looks: u32,
+    latency: Duration,
     /// The processor time that it had used at its latest looks.
     work: Vec<[Duration; 2]>,
 }
@@ -148,17 +150,22 @@ impl Judge {
     }
 
     fn take_up(&mut self, at: Duration, look: &Look, dependent: Option<String>) -> Finding {
-        let (limits, latency) = (self.limits, look.latency.unwrap_or_default());
+        let limits = self.limits;
         let first = self.up.map_or(at, |[first, _]| first);
+        let age = at - first;
         self.up = Some([first, at]);
-        let is_slow = latency > MIN_SLOW_LATENCY.max(10 * limits.usual_latency);
-        self.slow_looks = if is_slow { self.slow_looks + 1 } else { 0 };
+        // A look on an overloaded host says nothing either way.
+        if let Some(latency) = look.latency {
+            let is_slow = latency > MIN_SLOW_LATENCY.max(10 * limits.usual_latency);
+            self.slow_looks = if is_slow { self.slow_looks + 1 } else { 0 };
+            self.latency = latency;
+        }
+        let may_be_slow = self.slow_looks > 0 && age < limits.watch + limits.start_timeout;
         self.dependent_failed_at = dependent
             .as_ref()
             .map(|_| self.dependent_failed_at.unwrap_or(at).max(first));
 
         // Caches are cold at first, so only the end of the watch shows whether it is slow.
-        let age = at - first;
         let awaits_check =
             look.checked_at.is_some_and(|at| at < limits.since) && at < limits.start_timeout;
         match dependent.zip(self.dependent_failed_at) {
@@ -170,10 +177,10 @@ impl Judge {
             None if age < limits.watch || awaits_check => Finding::Watching(age),
             None if self.slow_looks >= SLOW_LOOKS => Finding::Fails(format!(
                 "a request takes {}, against {} before",
-                span(latency),
+                span(self.latency),
                 span(limits.usual_latency)
             )),
-            None if is_slow => Finding::Watching(age),
+            None if may_be_slow => Finding::Watching(age),
             None => Finding::Works,
         }
     }
@@ -187,7 +194,7 @@ mod tests {
     ///
     /// `.` is silent, `x` broken, `s` slow, `d` up with a failing dependent, and a digit up with that process.
     /// With the team's check, `c` is silent, `w` silent and at work, and `o` up with an old result.
-    /// `k` is silent after another crash.
+    /// `k` is silent after another crash, and `u` up on an overloaded host.
     fn play(looks: &str) -> (u64, bool) {
         let mut judge = Judge::new(Limits {
             start_timeout: Duration::from_secs(300),
@@ -204,7 +211,7 @@ mod tests {
                 failure: matches!(sign, '.' | 'x' | 'c' | 'w' | 'k').then(String::new),
                 rules_out_start: sign == 'x',
                 pid: Some(sign.to_digit(10).unwrap_or(1) as i32),
-                latency: Some(Duration::from_secs((sign == 's').into())),
+                latency: (sign != 'u').then(|| Duration::from_secs((sign == 's').into())),
                 has_check: matches!(sign, 'c' | 'w' | 'o'),
                 checked_at: (sign == 'o').then(Timestamp::default),
                 cpu: Duration::from_secs(if sign == 'w' { second } else { 0 }),
@@ -253,6 +260,14 @@ mod tests {
         assert_eq!(play("c"), (30, false));
         assert_eq!(play(&format!("{}1", "w".repeat(50))), (120, true));
         assert_eq!(play("w"), (300, false));
+    }
+
+    #[test]
+    fn an_overloaded_host_neither_fails_nor_clears_a_slow_release() {
+        assert_eq!(play("u"), (20, true));
+        assert_eq!(play("ssssssssssu"), (20, false));
+        assert_eq!(play("1111111sususus"), (28, false));
+        assert_eq!(play("su"), (320, true));
     }
 
     #[test]
