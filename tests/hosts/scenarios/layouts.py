@@ -350,7 +350,7 @@ def deploy_teams_check(shop):
     shop.run("sleep 20; do release 2 moved")
     shop.deploy(PULL, WORKS, 2)
     shop.run("do release 3 hang")
-    shop.deploy(PULL, UNDONE, 2, "has not started within 20 s")
+    shop.deploy(PULL, UNDONE, 2, "has not started within 45 s")
 
 
 ACCOUNT = """useradd --create-home ci; chown -R ci: /srv/shop

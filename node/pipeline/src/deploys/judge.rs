@@ -22,8 +22,9 @@ const MAX_RESTARTS: u64 = 1;
 const SLOW_LOOKS: u32 = 5;
 const MIN_SLOW_LATENCY: Duration = Duration::from_millis(500);
 /// With the team's check, a release hangs after this many usual starts, but no sooner than this time.
+/// A good release may wait for something once, and common servers give a worker 30 s to load.
 const USUAL_STARTS: u32 = 3;
-const MIN_HANG_PERIOD: Duration = Duration::from_secs(20);
+const MIN_HANG_PERIOD: Duration = Duration::from_secs(45);
 /// It is still at work if it has used this much processor time within the last period.
 const MIN_WORK: Duration = Duration::from_secs(1);
 const WORK_PERIOD: Duration = Duration::from_secs(10);
@@ -200,7 +201,7 @@ mod tests {
             start_timeout: Duration::from_secs(300),
             watch: Duration::from_secs(20),
             usual_latency: Duration::from_millis(5),
-            usual_start: Some(Duration::from_secs(10)),
+            usual_start: Some(Duration::from_secs(20)),
             since: Timestamp::from_secs(1),
         });
         let signs = looks
@@ -257,7 +258,7 @@ mod tests {
 
     #[test]
     fn the_teams_check_shortens_only_a_start_that_does_nothing() {
-        assert_eq!(play("c"), (30, false));
+        assert_eq!(play("c"), (60, false));
         assert_eq!(play(&format!("{}1", "w".repeat(50))), (120, true));
         assert_eq!(play("w"), (300, false));
     }
