@@ -96,6 +96,20 @@ def idle(cluster: Cluster, seconds: int) -> tuple[Figures, Metrics]:
     return figures | connections(after), after
 
 
+def status(cluster: Cluster) -> Figures:
+    """Asks the first, a middle and the last node for the status of the whole cluster."""
+    seconds, silent = [], []
+    for node in (cluster.nodes[0], cluster.nodes[len(cluster.nodes) // 2], cluster.nodes[-1]):
+        began = time.monotonic()
+        if (count := cluster.system.silent_nodes(node)) is None:
+            break
+        seconds.append(time.monotonic() - began)
+        silent.append(count)
+        cluster.say(f"status through {node.name}: {seconds[-1]:.1f} s, {count} silent")
+        cluster.rest(RECOVERY_SECONDS)
+    return spread("status_seconds", seconds) | spread("status_silent", silent)
+
+
 def victim(cluster: Cluster, metrics: Metrics) -> Node:
     """Returns the leader, or the oldest node of a system that has none."""
     if not cluster.system.has_leader:

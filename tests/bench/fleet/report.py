@@ -29,6 +29,8 @@ ROWS = {
     "handshakes_per_minute_median": "idle handshakes per minute, median",
     "handshakes_per_minute_max": "idle handshakes per minute, maximum",
     "nodes_with_metrics": "nodes that returned metrics",
+    "status_seconds_max": "status of all nodes, maximum of 3 (s)",
+    "status_silent_max": "  nodes that were silent, maximum",
     "kills": "kills of the leader or the oldest node",
     "failover_seconds_median": "  a write commits, median (s)",
     "failover_seconds_max": "  a write commits, maximum",

@@ -94,6 +94,10 @@ class System(ABC):
         """Returns whether a write through this node was committed."""
         return False
 
+    def silent_nodes(self, node: Node) -> int | None:
+        """Returns how many nodes are missing from this node's status of the cluster, if it has one."""
+        return None
+
     def command(self, node: Node, *words: str) -> bool:
         log = node.home.parent / "commands.log"
         process = machine.start(node.home, log, [self.binary, *words], {})
@@ -186,10 +190,18 @@ class Hale(System):
         budget = {"name": "benchmark", "service": "unused", "at_most": 1}
         return request(node, "/v1/budgets", budget) is not None
 
+    def silent_nodes(self, node: Node) -> int | None:
+        response = request(node, "/v1/cluster", timeout=3 * REQUEST_TIMEOUT)
+        if response is None:
+            raise machine.Stopped(f"{node.name} returned no status of the cluster")
+        return len(json.loads(response)["silent"])
 
-def request(node: Node, path: str, body: dict[str, Any] | None = None) -> str | None:
+
+def request(
+    node: Node, path: str, body: dict[str, Any] | None = None, timeout: int = REQUEST_TIMEOUT
+) -> str | None:
     """Calls Hale's API, and returns the response if it is a success."""
-    connection = http.client.HTTPConnection(node.api, timeout=REQUEST_TIMEOUT)
+    connection = http.client.HTTPConnection(node.api, timeout=timeout)
     try:
         token = (node.home / "data/api.token").read_text().strip()
         headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}

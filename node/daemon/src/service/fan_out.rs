@@ -3,15 +3,17 @@
 use super::NodeState;
 use hale_api::{Code, Reply};
 use hale_cluster::remote::{Request, Response};
+use hale_model::sync::lock;
 use hale_model::{HostName, NodeId};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Timeout for each host.
 pub(super) const HOST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -19,6 +21,10 @@ pub(super) const HOST_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_NEW_REQUESTS: usize = 32;
 /// A request that takes longer continues without its slot, so that hung hosts do not delay others.
 const SLOT_TIMEOUT: Duration = Duration::from_millis(250);
+/// While responses arrive at least this often, a late one may only be queued behind them.
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
+/// The most that a host's timeout is extended for that reason.
+const MAX_EXTENSION: Duration = Duration::from_secs(5);
 
 /// The responses, and the sorted hosts that did not respond.
 pub(super) type Responses<T> = (Vec<(HostName, T)>, Vec<HostName>);
@@ -90,6 +96,28 @@ impl NodeState {
     }
 }
 
+/// Waits for a response until the limit, or longer while those of other hosts keep arriving.
+async fn await_response<T>(
+    request: impl Future<Output = T>,
+    limit: Duration,
+    arrived_at: Arc<Mutex<Instant>>,
+) -> Result<T, Elapsed> {
+    let (mut request, mut deadline) = (pin!(request), Instant::now() + limit);
+    let latest = deadline + MAX_EXTENSION;
+    loop {
+        let result = timeout_at(deadline, &mut request).await;
+        if result.is_ok() {
+            *lock(&arrived_at) = Instant::now();
+            return result;
+        }
+
+        deadline = latest.min(*lock(&arrived_at) + QUIET_PERIOD);
+        if deadline <= Instant::now() {
+            return result;
+        }
+    }
+}
+
 /// Runs one request per host, with limits on their number and duration.
 pub(super) async fn gather<T, F>(requests: Vec<(HostName, F)>, limit: Duration) -> Responses<T>
 where
@@ -97,11 +125,13 @@ where
     F: Future<Output = Reply<T>> + Send + 'static,
 {
     let slots = Arc::new(Semaphore::new(MAX_NEW_REQUESTS));
+    let arrived_at = Arc::new(Mutex::new(Instant::now()));
     let mut running = JoinSet::new();
     for (host, request) in requests {
         let slot = Arc::clone(&slots).acquire_owned().await;
+        let request = await_response(request, limit, Arc::clone(&arrived_at));
         running.spawn(async move {
-            let mut request = pin!(timeout(limit, request));
+            let mut request = pin!(request);
             let early = timeout(SLOT_TIMEOUT, &mut request).await;
             drop(slot);
             match early {
@@ -110,6 +140,7 @@ where
             }
         });
     }
+
     let (mut responses, mut silent) = (Vec::new(), Vec::new());
     while let Some(joined) = running.join_next().await {
         match joined {
@@ -130,7 +161,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::sleep;
 
     #[tokio::test(start_paused = true)]
     async fn hung_hosts_neither_hide_the_others_nor_add_up_their_timeouts() {
@@ -147,5 +178,23 @@ mod tests {
         assert_eq!((responses.len(), silent.len()), (250, 250));
         assert!(responses.iter().all(|(_, n)| *n >= 250));
         assert!(started.elapsed() < Duration::from_secs(5));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_host_is_not_silent_while_its_response_is_queued_behind_others() {
+        // One processor handles every response. Only the last host hangs.
+        let processor = Arc::new(Semaphore::new(1));
+        let requests = (0..500).map(|n| {
+            let processor = Arc::clone(&processor);
+            let request = async move {
+                sleep(Duration::from_secs(if n == 499 { 60 } else { 0 })).await;
+                let _turn = processor.acquire().await;
+                sleep(Duration::from_millis(16)).await;
+                Ok(n)
+            };
+            (HostName::new(format!("host-{n}")).unwrap(), request)
+        });
+        let (responses, silent) = gather(requests.collect(), HOST_TIMEOUT).await;
+        assert_eq!((responses.len(), silent.len()), (499, 1));
     }
 }
