@@ -11,7 +11,8 @@ use crate::verdict;
 use hale_host::container::{Health, State as ContainerState};
 use hale_host::manager::Managed;
 use hale_host::path::Control;
-use hale_host::{ReadError, blocking, config_test, proc};
+use hale_host::proc::net;
+use hale_host::{Optional, ReadError, blocking, config_test, proc};
 use hale_model::change::{Change, IMAGE, Part, State};
 use hale_model::{Timestamp, human, redact};
 use hale_monitor::{Monitor, Source};
@@ -39,6 +40,8 @@ pub struct Look {
     pub checked_at: Option<Timestamp>,
     /// Whether it was stopped or removed on request.
     pub is_stopped: bool,
+    /// Whether it is a container whose processes listen on no TCP port. Its engine still accepts clients.
+    pub is_deaf: bool,
     /// Its oldest process.
     pub pid: Option<i32>,
     /// When that process started.
@@ -142,10 +145,27 @@ async fn read_runtime(facts: &Facts, pids: &[i32]) -> Result<Look, ReadError> {
         (look.restarts, look.is_stopped) = (own.restarts, own.was_stopped);
         look.fails_check = own.health == Health::Unhealthy;
         look.is_stopped |= own.state == ContainerState::Stopping;
+        let pids = pids.to_vec();
+        look.is_deaf = blocking(move || listens(&pids) == Ok(false)).await?;
     } else {
         look.is_stopped = facts.target().text("container").is_some();
     }
     Ok(look)
+}
+
+/// Returns whether one of the processes listens on a TCP port of its own network.
+fn listens(pids: &[i32]) -> Result<bool, ReadError> {
+    for pid in pids {
+        // A child may have ended since it was listed.
+        let Some(mut sockets) = net::tcp_of(proc::of(*pid)).if_visible()? else {
+            continue;
+        };
+        sockets.retain(|socket| socket.state == net::TcpState::Listen);
+        if net::is_holder(*pid, &sockets)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns whether a change is one of the service's code, its package or its image.

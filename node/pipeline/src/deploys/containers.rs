@@ -47,6 +47,14 @@ impl Context {
                 before.twins.push(name);
             }
         }
+
+        let containers = before.containers.keys().chain(&before.twins);
+        for name in Vec::from_iter(containers.cloned()) {
+            let look = self.look(&self.known_good.facts(&name), &name).await;
+            if look.is_ok_and(|look| !look.is_deaf) {
+                before.listening.push(name);
+            }
+        }
     }
 
     /// Copies the images to which an undo would return.

@@ -40,6 +40,8 @@ pub(super) struct Before {
     pub(super) commit: Option<String>,
     /// Their containers.
     pub(super) containers: BTreeMap<ServiceName, Kept>,
+    /// The services whose containers listened, and so have not started until they do again.
+    pub(super) listening: Vec<ServiceName>,
     /// The other services whose containers had one of their images.
     pub(super) twins: Vec<ServiceName>,
 }

@@ -192,7 +192,7 @@ impl Context {
         for service in entry.watched() {
             // That Hale cannot see a service is no evidence against the release.
             let facts = self.known_good.facts(&service);
-            let look = match self.look(&facts, &service).await {
+            let mut look = match self.look(&facts, &service).await {
                 Ok(look) => look,
                 Err(error) => {
                     all.push((service, Finding::Starting(error.to_string())));
@@ -217,6 +217,10 @@ impl Context {
                 && !entry.is_successor(&service)
             {
                 continue;
+            }
+
+            if look.is_deaf && entry.before.listening.contains(&service) {
+                look.failure.get_or_insert("it listens on no port".into());
             }
 
             self.note_look(entry, &service, &look, watch.since);

@@ -48,6 +48,8 @@ pub async fn of(facts: &Facts) -> Result<Traits, ReadError> {
         is_store: store::product(facts)?.is_some(),
         ..Traits::default()
     };
+    let container = traits.container.as_ref();
+    traits.can_restart |= container.is_some_and(|own| own.owner.is_none());
 
     if let Some(own) = facts.unit().await?
         && let Some(shown) = tool::show(&[&own.name], "Restart,FragmentPath,DropInPaths")
