@@ -21,6 +21,11 @@ const ADMITTED: &[Admission<'static>] = &[
         "probe/zone_not_served",
         "Restoring the file unasked would also interrupt a name server that still serves other zones.",
     ),
+    (
+        "tests/restores/expected-failures.toml",
+        "servers/php_fpm",
+        "Restarting without consent would interrupt the proxy's other sites, and restores cannot yet skip that step.",
+    ),
 ];
 
 type Admission<'a> = (&'a str, &'a str, &'a str);
