@@ -44,6 +44,8 @@ pub enum Input {
     Changed,
     /// At this time, Hale began to repair it, or something that it needs returned.
     Treated(Timestamp),
+    /// A deploy of it, or of something that it needs, has been undone.
+    Undone,
     /// One of its checks was changed or removed.
     Reconfigured,
     /// A poll of its clients has ended.

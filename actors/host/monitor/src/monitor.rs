@@ -103,6 +103,7 @@ impl Monitor {
                 self.treated_at = Some(at);
                 self.relief.note_treatment(at, &mut self.evidence);
             }
+            Input::Undone => self.forget_shares(),
             Input::Reconfigured => {
                 self.evidence.end_all(|(source, _), _| source.is_check());
                 self.passes.retain(|(source, _), _| !source.is_check());
@@ -331,6 +332,14 @@ impl Monitor {
             });
             self.replies.excuse();
         }
+    }
+
+    /// Forgets the shares of failed and slow requests, because an undone deploy accounts for them.
+    /// A share that is still too high is measured again from now on.
+    fn forget_shares(&mut self) {
+        self.evidence
+            .end_all(|(source, _), _| matches!(source, Source::ErrorRate | Source::Latency));
+        self.replies.excuse();
     }
 
     /// Forgets what has happened to clients, because the runtime or a check accounts for it.

@@ -188,6 +188,11 @@ impl Monitoring {
         self.feed(name).with(|monitor| use_it(&mut monitor.traffic))
     }
 
+    /// Makes a service's monitor forget the shares of bad requests so far.
+    pub fn forget_shares(&self, name: &str) {
+        self.feed(name).take(Input::Undone);
+    }
+
     /// Probes these services once, for a command that runs without a node.
     pub async fn explore(&self, targets: Vec<Target>) {
         let rounds = targets.into_iter().map(|target| {

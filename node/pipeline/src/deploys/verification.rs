@@ -31,6 +31,7 @@ impl Context {
             Some(_) => Duration::from_secs(deploy.watch_seconds).min(MAX_COMMAND_WATCH),
             None => Duration::ZERO,
         };
+        entry.before.forget_shares(&self.known_good.monitoring);
         entry.before.set_on_trial(&self.known_good.monitoring, true);
         if let Some(failure) = Box::pin(self.watch_release(id, period)).await {
             let why = Box::pin(self.describe(&entry, &failure, returned_at)).await;
@@ -44,6 +45,7 @@ impl Context {
 
         let entry = self.deploys.get(id).ok_or(LOST)?;
         let remaining = Box::pin(self.require_earlier_version(&entry)).await?;
+        entry.before.forget_shares(&self.known_good.monitoring);
         let failing = self.await_sensors(&entry).await;
         let left = Box::pin(self.leftovers(&entry, remaining)).await;
         Box::pin(self.retire_colors(&entry)).await;

@@ -65,6 +65,13 @@ impl Before {
         }
     }
 
+    /// Keeps the requests that failed during the deploy from causing a page after it.
+    pub(super) fn forget_shares(&self, monitoring: &Monitoring) {
+        for name in self.traffic.keys() {
+            monitoring.forget_shares(name.as_str());
+        }
+    }
+
     fn tallies(&self, monitoring: &Monitoring) -> Tallies {
         let mut all = Tallies::new();
         for (service, usual) in &self.traffic {

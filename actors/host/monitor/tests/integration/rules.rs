@@ -189,6 +189,20 @@ fn a_share_of_errors_counts_unless_one_client_provokes_them() {
 }
 
 #[test]
+fn an_undo_accounts_for_the_errors_before_it_and_not_for_later_ones() {
+    let failing = |_| vec![requests(&[(1, 1, 200), (1, 1, 200), (1, 2, 500)])];
+    let served = |_| vec![requests(&[(1, 1, 200)])];
+    let [mut left, mut undone] = [in_use(), in_use()];
+    left.run(60, failing);
+    undone.run(60, failing);
+    undone.take(Input::Undone);
+
+    assert!(left.run(2, served).is_some());
+    assert_eq!(undone.run(2, served), None);
+    assert!(undone.run(120, failing).is_some());
+}
+
+#[test]
 fn an_outage_ends_with_served_clients_and_not_with_a_restart() {
     let mut host = in_use();
     host.run(60, |_| vec![requests(&[(1, 1, 500), (1, 2, 500)])]);
