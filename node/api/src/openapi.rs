@@ -51,6 +51,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
             "content": { content.media: { "schema": schemas.response(content) } },
         })
     };
+
     let mut responses = Map::new();
     match route.is_redirect() {
         true => responses.insert(
@@ -75,6 +76,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         let error = response(&Content::json::<ErrorBody>(), meaning(code));
         responses.entry(code.status().as_str()).or_insert(error);
     }
+
     let mut operation = json!({
         "operationId": route.name,
         "summary": route.about,
@@ -89,6 +91,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         let schema = schemas.response(&Content::of::<Text>(media));
         operation["responses"]["200"]["content"][media] = json!({ "schema": schema });
     }
+
     if route.access == Access::Token {
         let role = route.permission.role;
         operation["description"] = match route.permission.is_for_deployers {
