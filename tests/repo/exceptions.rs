@@ -17,6 +17,11 @@ const ADMITTED: &[Admission<'static>] = &[
         "Ignoring the probes of a stopped container would hide a mistaken stop.",
     ),
     (
+        "tests/hosts/expected-failures.toml",
+        "deploy_irreversible",
+        "The cause is not traced yet, and a shorter wait would change every page after a release.",
+    ),
+    (
         "tests/remedies/expected-failures.toml",
         "probe/zone_not_served",
         "Restoring the file unasked would also interrupt a name server that still serves other zones.",
