@@ -48,7 +48,16 @@ struct Worker {
     pids: Vec<i32>,
     has_stalled: bool,
     /// The processes and their counters when they were last read.
-    reading: Option<(Instant, Vec<i32>, Counters)>,
+    reading: Option<Reading>,
+}
+
+#[derive(Debug)]
+struct Reading {
+    at: Instant,
+    pids: Vec<i32>,
+    counters: Counters,
+    /// The processes used storage in the period before it.
+    used_storage: bool,
 }
 
 impl Worker {
@@ -65,14 +74,34 @@ impl Worker {
         let pids = self.pids.clone();
         let counters = reading::scan("its processes", move || Counters::of(&pids)).await?;
 
-        let reading = (Instant::now(), self.pids.clone(), counters);
-        let earlier = self.reading.replace(reading).filter(|_| !self.has_stalled);
-        Ok(earlier.is_some_and(|(at, pids, before)| {
-            let rate = |now: u64, old| now.saturating_sub(old) as f64 / at.elapsed().as_secs_f64();
-            pids != self.pids
-                || rate(counters.cpu_ms, before.cpu_ms) > 1000.0 * MAX_IDLE_CPU
-                || rate(counters.disk_bytes, before.disk_bytes) > MAX_IDLE_DISK_RATE
-        }))
+        Ok(self.record(Instant::now(), counters) && !self.has_stalled)
+    }
+
+    /// Stores the counters, and returns whether they show work since the last ones.
+    fn record(&mut self, at: Instant, counters: Counters) -> bool {
+        let reading = Reading {
+            at,
+            pids: self.pids.clone(),
+            counters,
+            used_storage: false,
+        };
+        let earlier = self.reading.take();
+        let reading = self.reading.insert(reading);
+        let Some(earlier) = earlier else {
+            return false;
+        };
+        let seconds = (at - earlier.at).as_secs_f64();
+        let rate = |of: fn(&Counters) -> u64| {
+            of(&counters).saturating_sub(of(&earlier.counters)) as f64 / seconds
+        };
+
+        // On a host that is short of memory, even a sleeping process reads its evicted code again.
+        // Such page faults come in a burst, while a job on a mapped file goes on.
+        reading.used_storage = rate(|c| c.disk_bytes) > MAX_IDLE_DISK_RATE;
+        let is_requested = rate(|c| c.io_bytes) > MAX_IDLE_DISK_RATE;
+        earlier.pids != self.pids
+            || rate(|c| c.cpu_ms) > 1000.0 * MAX_IDLE_CPU
+            || reading.used_storage && (is_requested || earlier.used_storage)
     }
 }
 
@@ -149,5 +178,35 @@ impl Queues {
         self.backlog.restart();
         self.due = None;
         self.search_interval = Duration::ZERO;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether each period shows work, given its bytes of storage and its requested bytes.
+    fn works<const N: usize>(periods: [(u64, u64); N]) -> [bool; N] {
+        let (mut worker, mut at) = (Worker::default(), Instant::now());
+        let mut counters = Counters::default();
+        worker.record(at, counters);
+        periods.map(|(stored, requested)| {
+            at += SAMPLE_INTERVAL;
+            counters.disk_bytes += stored;
+            counters.io_bytes += requested;
+            worker.record(at, counters)
+        })
+    }
+
+    #[test]
+    fn a_burst_of_page_faults_is_no_job() {
+        let (faults, nothing) = ((2_500_000, 0), (0, 0));
+        assert_eq!(works([faults, nothing, faults]), [false; 3]);
+        assert_eq!(works([faults, faults, nothing]), [false, true, false]);
+    }
+
+    #[test]
+    fn a_job_that_writes_counts_at_once_but_a_heartbeat_does_not() {
+        assert_eq!(works([(90_000, 80_000), (0, 80_000)]), [true, false]);
     }
 }
