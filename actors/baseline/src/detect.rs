@@ -13,7 +13,7 @@
 mod burst;
 
 use crate::config::Sensitivity;
-use crate::engine::{Measured, toward_harm};
+use crate::engine::{Measured, SHORT_HISTORY_S, toward_harm};
 use hale_model::{Anomaly, Bounds, Harm, Reading, Sample, Severity, Timestamp};
 use std::time::Duration;
 
@@ -25,7 +25,6 @@ const HIGH_SIGMA: f64 = 3.0;
 /// The lower minimum for a series with little history whose limit is minutes away.
 const RISING_SIGMA: f64 = 1.0;
 const IMMINENT_ETA_S: f64 = 600.0;
-const SHORT_HISTORY_S: u64 = 86_400;
 /// A series younger than this needs a second reading to confirm a critical one.
 const MIN_TRUSTED_AGE_S: u64 = 300;
 /// Readings below this share of the threshold are clearly normal.

@@ -46,6 +46,8 @@ use std::time::Duration;
 
 /// The number of samples that must be learned before any is scored.
 pub const LEAST_SAMPLES: u64 = 5;
+/// A younger series has too little history to say what is normal near its limit.
+pub const SHORT_HISTORY_S: u64 = 86_400;
 const CRITICAL_SIGMA: f64 = 5.0;
 /// The upper limit of sigma.
 pub const MAX_SIGMA: f64 = 1000.0;

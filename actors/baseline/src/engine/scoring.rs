@@ -3,8 +3,8 @@
 use super::normal::{Normal, distance};
 use super::schedule::Allowance;
 use super::{
-    Baseline, Burst, CRITICAL_SIGMA, LEAST_SAMPLES, MAX_SIGMA, Measured, Phase, Properties, Views,
-    input, season, surprise,
+    Baseline, Burst, CRITICAL_SIGMA, LEAST_SAMPLES, MAX_SIGMA, Measured, Phase, Properties,
+    SHORT_HISTORY_S, Views, input, season, surprise,
 };
 use crate::moment::Moment;
 use hale_model::{BaselineStats, Harm, SeriesKind};
@@ -44,20 +44,24 @@ impl Baseline {
         };
         let raw = distance(d.abs(), reach, normal.unit);
         let damping = self.learning.damping(d >= 0.0);
-        // Among the first samples, a full disk would be learned as normal and never be reported.
-        let has_filled_up = starting
-            && properties.is_disk_usage
-            && normal.expected < FILLED_UP_PERCENT.0
-            && value >= FILLED_UP_PERCENT.1;
-        let size = match has_filled_up {
-            true => CRITICAL_SIGMA,
-            false => (raw * damping).min(MAX_SIGMA),
+
+        // A young baseline learns a gradual rise, and widens its spread with it. The full disk would
+        // then be normal, and never be reported.
+        let has_filled_up = properties.is_disk_usage
+            && self.input.age_s() < SHORT_HISTORY_S as f64
+            && normal.low < FILLED_UP_PERCENT.0
+            && value >= FILLED_UP_PERCENT.1.max(normal.expected);
+        let size = match (has_filled_up, starting) {
+            (true, true) => CRITICAL_SIGMA,
+            (true, false) => (raw * damping).clamp(CRITICAL_SIGMA, MAX_SIGMA),
+            (false, _) => (raw * damping).min(MAX_SIGMA),
         };
         let sigma = if starting && !has_filled_up {
             0.0
         } else {
             size.copysign(d)
         };
+
         // Choose the spread so that `value = expected + sigma * spread`.
         let spread = if size > 1e-9 && d != 0.0 {
             d.abs() / size

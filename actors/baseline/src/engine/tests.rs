@@ -416,3 +416,26 @@ fn a_disk_that_fills_up_among_the_first_samples_is_critical_and_is_not_learned()
         assert_eq!((measured.sigma, measured.held_back), (sigma, sigma > 0.0));
     }
 }
+
+#[test]
+fn a_disk_that_fills_gradually_on_a_new_host_stays_critical_once_it_stops() {
+    let last = |from: f64, steady: usize, steps: usize| {
+        let disk = Sample::percent(SeriesKey::new("system.disk_usage_percent"), 0.0);
+        let rise = (0..steps).map(|step| from + (95.0 - from) * step as f64 / steps as f64);
+        let values = std::iter::repeat_n(from, steady)
+            .chain(rise)
+            .chain([95.0; 20]);
+        let mut series = TestSeries::new(disk, 30_000);
+        series.learn(values).feed(95.0).unwrap().sigma
+    };
+    for steady in [2, 10, 120, 1200] {
+        for steps in [5, 20, 120, 600] {
+            let sigma = last(66.0, steady, steps);
+            assert!(sigma >= CRITICAL_SIGMA, "{steady}, {steps}: {sigma}");
+            assert!(
+                last(94.5, steady, steps) < 3.0,
+                "it was full from the start"
+            );
+        }
+    }
+}
