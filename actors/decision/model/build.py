@@ -3,9 +3,9 @@
 
 Input: DIR with model.safetensors and vocab.txt of all-MiniLM-L6-v2, as its makers publish it:
   hf download sentence-transformers/all-MiniLM-L6-v2 model.safetensors vocab.txt --local-dir DIR
-Output: the same network with int8 weights, and with 4 bits for its table of words, which is half of
-it. Standard library only and no float sums, so that everyone gets the same bytes; the checksums of
-the input are checked first, that of the output is written beside it.
+Output: the same network with int8 weights. Its table of words has 4 bits a value, and only the tokens
+of tokens.txt, which `tokens.py` writes. Standard library only and no float sums, so that everyone
+gets the same bytes; the checksums of the input are checked first, that of the output is written beside it.
 
 Layout, little-endian, every part at a multiple of 4 bytes:
   magic "HALEMLM2", then u32: vocabulary, positions, hidden, layers, heads, intermediate, bytes of
@@ -89,9 +89,10 @@ def vector(values):
     return struct.pack(f"<{len(values)}f", *values)
 
 
-def tensors(t):
+def tensors(t, kept):
     """Every part in the order the forward pass reads it."""
-    yield table(t.read("embeddings.word_embeddings.weight"), HIDDEN)
+    words = t.read("embeddings.word_embeddings.weight")
+    yield table([v for row in kept for v in words[row * HIDDEN : (row + 1) * HIDDEN]], HIDDEN)
     positions = t.read("embeddings.position_embeddings.weight")[: POSITIONS * HIDDEN]
     kind = t.read("embeddings.token_type_embeddings.weight")[:HIDDEN]
     yield vector([f32(p + kind[i % HIDDEN]) for i, p in enumerate(positions)])
@@ -131,13 +132,16 @@ def main():
         sys.exit(__doc__)
     out = sys.argv[2] if len(sys.argv) == 3 else "minilm.bin"
     weights, vocabulary = (read(Path(sys.argv[1]) / name) for name in SHA256)
-    vocabulary = vocabulary.decode("utf-8").rstrip("\n").encode("utf-8")
+    listed = Path(__file__).with_name("tokens.txt").read_bytes().splitlines()
+    kept = [int(line.split()[0]) for line in listed]
+    published = vocabulary.split(b"\n")
+    vocabulary = b"\n".join(published[row] for row in kept)
     tokens = vocabulary.count(b"\n") + 1
     padded = vocabulary + b"\n" * (-len(vocabulary) % 4)
     blob = b"HALEMLM2" + struct.pack(
         "<7I", tokens, POSITIONS, HIDDEN, LAYERS, HEADS, INTERMEDIATE, len(vocabulary)
     )
-    blob += padded + b"".join(tensors(Tensors(weights)))
+    blob += padded + b"".join(tensors(Tensors(weights), kept))
     with open(out, "wb") as file:
         file.write(blob)
     digest = hashlib.sha256(blob).hexdigest()

@@ -119,12 +119,30 @@ mod tests {
         serde_json::from_str(include_str!("../model/golden.json")).unwrap()
     }
 
+    /// Returns the tokens of a text with the IDs that they have in the published vocabulary.
+    fn published_ids(embedder: &Embedder, text: &str) -> Vec<u16> {
+        let kept = Vec::from_iter(include_str!("../model/tokens.txt").lines());
+        let published = |id: u16| kept[usize::from(id)].split(' ').next()?.parse().ok();
+        let ids = embedder.tokens(text).into_iter();
+        ids.map(|id| published(id).unwrap()).collect()
+    }
+
+    #[test]
+    fn a_word_outside_the_kept_vocabulary_is_spelled_in_pieces() {
+        const UNKNOWN: u16 = 100;
+        let embedder = Embedder::embedded().unwrap();
+        for word in ["dormitory", "ошибка"] {
+            let ids = published_ids(&embedder, word);
+            assert!(ids.len() > 3 && !ids.contains(&UNKNOWN), "{word}: {ids:?}");
+        }
+    }
+
     #[test]
     fn every_text_becomes_the_tokens_of_the_reference_implementation() {
         let embedder = Embedder::embedded().unwrap();
         for golden in goldens() {
             assert_eq!(
-                embedder.tokens(&golden.text),
+                published_ids(&embedder, &golden.text),
                 golden.ids,
                 "{:?}",
                 golden.text
@@ -157,15 +175,9 @@ mod tests {
     #[test]
     fn a_special_token_in_a_log_line_is_only_text() {
         let embedder = Embedder::embedded().unwrap();
-        assert!(!embedder.tokens("a [SEP] b")[1..].contains(&101));
-        assert_eq!(
-            embedder
-                .tokens("a [SEP] b")
-                .iter()
-                .filter(|t| **t == 102)
-                .count(),
-            1
-        );
+        let ids = published_ids(&embedder, "a [SEP] b");
+        assert!(!ids[1..].contains(&101));
+        assert_eq!(ids.iter().filter(|id| **id == 102).count(), 1);
     }
 
     #[test]

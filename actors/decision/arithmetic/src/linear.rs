@@ -142,8 +142,9 @@ mod tests {
 
     #[test]
     fn the_linear_layer_matches_the_portable_code() {
-        let mut cursor = crate::Weights::read(crate::MODEL).unwrap().tensors();
-        let _words = cursor.matrix(30_522, 384).unwrap();
+        let weights = crate::Weights::read(crate::MODEL).unwrap();
+        let mut cursor = weights.tensors();
+        let _words = cursor.matrix(weights.tokens, 384).unwrap();
         let x: Vec<f32> = (0..7 * 384)
             .map(|i| ((i * 7919) % 1000) as f32 / 500.0 - 1.0)
             .collect();
