@@ -100,7 +100,7 @@ impl Endpoint {
         }
         let mut reset = EndpointConfig::new(Arc::new(ResetKey::of(&config.key)));
         reset.cid_generator(|| Box::new(PlainIds));
-        let socket = UdpSocket::bind(addr).map_err(bind)?;
+        let socket = crate::socket::bind(addr).map_err(bind)?;
         let quinn = quinn::Endpoint::new(reset, Some(server), socket, Arc::new(TokioRuntime))
             .map_err(bind)?;
         let (streams, streams_out) = mpsc::channel(config.limits.waiting);

@@ -16,6 +16,7 @@ mod limiter;
 mod link;
 mod pool;
 mod reset;
+mod socket;
 mod stream;
 mod windows;
 
