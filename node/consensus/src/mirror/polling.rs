@@ -10,7 +10,12 @@ use crate::types::Peer;
 use hale_model::sync::lock;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::task::JoinSet;
+
+/// How often a stale source is polled before another replaces it, and the delay after each poll.
+const ELECTION_POLLS: u32 = 4;
+const ELECTION_POLL_DELAY: Duration = Duration::from_millis(300);
 
 /// Follows the Raft group whenever this node is outside it.
 pub(crate) async fn run(ctx: Arc<Context>) {
@@ -59,7 +64,9 @@ pub(super) async fn poll_members(ctx: &Context) -> bool {
     }
     // The list of live nodes is long, and needed only to find another source.
     let source = ctx.mirror.source();
-    if follow_any(ctx, source.as_slice()).await {
+    if let Some(source) = &source
+        && follow_through_election(ctx, source).await
+    {
         return true;
     }
     let alive = ctx.client.transport.alive().unwrap_or_default();
@@ -75,25 +82,44 @@ pub(super) async fn poll_members(ctx: &Context) -> bool {
     follow_any(ctx, &fallback).await
 }
 
-async fn follow_any(ctx: &Context, sources: &[Peer]) -> bool {
-    for source in sources {
-        if ctx.is_raft_member() || ctx.is_stopping() {
-            break;
-        }
-        match follow(ctx, source).await {
-            Ok(true) => {
-                let refused = ctx.mirror.clear_hints();
-                ctx.counters.refused.fetch_add(refused, Ordering::Relaxed);
-                return true;
+/// Polls the usual source, and again for a moment if it is stale. When an idle group loses its leader,
+/// the last heartbeat can be too old although a successor is about to be elected. Every node would
+/// then connect to one member after another, and delay the first write.
+async fn follow_through_election(ctx: &Context, source: &Peer) -> bool {
+    for _ in 0..ELECTION_POLLS {
+        match try_source(ctx, source).await {
+            Some(false) if ctx.mirror.group().members().any(|p| p.node == source.node) => {
+                tokio::time::sleep(ELECTION_POLL_DELAY).await;
             }
-            Ok(false) => {}
-            Err(error) => {
-                tracing::debug!(from = %source.node.short(), %error, "failed to fetch ledger updates");
-                ctx.mirror.drop_source(&source.node);
-            }
+            is_fresh => return is_fresh == Some(true),
         }
     }
     false
+}
+
+async fn follow_any(ctx: &Context, sources: &[Peer]) -> bool {
+    for source in sources {
+        if try_source(ctx, source).await == Some(true) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Polls one source. Returns whether its update was fresh, or `None` without a response.
+async fn try_source(ctx: &Context, source: &Peer) -> Option<bool> {
+    if ctx.is_raft_member() || ctx.is_stopping() {
+        return None;
+    }
+    let is_fresh = follow(ctx, source).await.inspect_err(|error| {
+        tracing::debug!(from = %source.node.short(), %error, "failed to fetch ledger updates");
+        ctx.mirror.drop_source(&source.node);
+    });
+    if matches!(is_fresh, Ok(true)) {
+        let refused = ctx.mirror.clear_hints();
+        ctx.counters.refused.fetch_add(refused, Ordering::Relaxed);
+    }
+    is_fresh.ok()
 }
 
 /// Queries nodes outside the known group for the membership.

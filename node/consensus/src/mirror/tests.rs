@@ -16,7 +16,7 @@ use hale_model::{Digest, HostName, Keypair, canonical};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI32, Ordering};
 
 #[test]
 fn a_copy_round_trips_and_damage_is_detected() {
@@ -132,6 +132,8 @@ enum Behavior {
     Member(Group, Vec<u8>, u64),
     /// A node outside the group, which responds with the membership only.
     Outsider(Group),
+    /// A member whose first responses, as many as are left here, are from before an election.
+    Electing(Arc<AtomicI32>),
     /// A node that never responds.
     Silent,
 }
@@ -160,6 +162,14 @@ impl PeerTransport for MockTransport {
                         state: Some(state),
                         applied,
                         group,
+                        ..LedgerUpdate::default()
+                    }))
+                }
+                (Behavior::Electing(left), _) => {
+                    let is_stale = left.fetch_sub(1, Ordering::Relaxed) > 0;
+                    Reply::Followed(Box::new(LedgerUpdate {
+                        group: group(6, &[3, 1, 2]),
+                        age_ms: if is_stale { 4400 } else { 0 },
                         ..LedgerUpdate::default()
                     }))
                 }
@@ -395,4 +405,17 @@ async fn a_hedge_that_brings_nothing_new_leaves_the_poll_alone() {
         () = ctx.hedged(tokio::time::sleep(Duration::from_secs(1))) => {}
     }
     assert_eq!(ctx.mirror.age(), None);
+}
+
+#[tokio::test]
+async fn a_source_is_kept_through_an_election_but_not_if_it_stays_without_a_leader() {
+    for (stale_responses, source) in [(2, 2), (1000, 3)] {
+        let dir = tempfile::tempdir().unwrap();
+        let electing = Behavior::Electing(Arc::new(stale_responses.into()));
+        let ctx = outside(dir.path(), &[(2, electing), (3, member(6, &[3, 1, 2], 4))]);
+        lock(&ctx.mirror.known).source = Some(node(2));
+
+        assert!(poll_members(&ctx).await);
+        assert_eq!(lock(&ctx.mirror.known).source, Some(node(source)));
+    }
 }
