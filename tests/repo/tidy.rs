@@ -128,6 +128,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("ractor_cluster", &["node/gateway/"]),
     ("openraft", &["node/consensus/"]),
     ("crc32fast", &["node/consensus/src/store/wal/frame.rs"]),
+    ("crossbeam_epoch", &["node/consensus/src/store/sled_dir.rs"]),
     (
         "sled",
         &[

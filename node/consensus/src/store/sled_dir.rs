@@ -112,6 +112,7 @@ impl SledDir {
             .and_then(|()| self.flush())
             .inspect_err(|_| self.abandon())?;
         drop(writing);
+        release_garbage();
         self.sync_files()
             .inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
     }
@@ -242,6 +243,15 @@ impl SledDir {
             true => Ok((*self.db).clone()),
             false => self.db.open_tree(name),
         }
+    }
+}
+
+/// Lets sled free the pages and log buffers that this thread has replaced. It collects dozens for each
+/// thread first, and a node writes from many threads, the more the busier its host is.
+fn release_garbage() {
+    // An object is freed 2 epochs after it was handed in, and each call begins at most one.
+    for _ in 0..2 {
+        crossbeam_epoch::pin().flush();
     }
 }
 
