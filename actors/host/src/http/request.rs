@@ -50,6 +50,8 @@ pub struct Request {
     url: Url,
     /// The URL as it is configured.
     written: String,
+    /// The same without secrets. Masking them costs too much to repeat for each request.
+    masked: String,
     /// The other settings.
     pub options: Options,
 }
@@ -85,6 +87,7 @@ impl Request {
         is_valid.then(|| Self {
             url,
             written: written.to_owned(),
+            masked: crate::text::excerpt(written),
             options: Options::default(),
         })
     }
@@ -121,12 +124,11 @@ impl Request {
 
     /// Returns the name under which a pass is recorded. Other settings make it another check.
     pub fn id(&self) -> String {
-        let address = crate::text::excerpt(&self.written);
         if self.options == Options::default() {
-            return address;
+            return self.masked.clone();
         }
         let options = serde_json::to_vec(&self.options).unwrap_or_default();
-        format!("{address} {}", Digest::of(&options).short())
+        format!("{} {}", self.masked, Digest::of(&options).short())
     }
 
     fn header(&self, name: &str) -> Option<&str> {

@@ -9,6 +9,7 @@ use procfs::net::{TcpNetEntries, UdpNetEntries};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The flags of a listening UNIX socket.
 const ACCEPTS: &str = "00010000";
@@ -138,7 +139,11 @@ pub fn half_closed() -> Option<Vec<TcpSocket>> {
 
 /// Returns whether the kernel has sock_diag(7) for TCP. Asking also loads its modules.
 pub fn has_diagnostics() -> bool {
-    sock_diag::list(sock_diag::LISTENING).is_some()
+    // Asking walks all listeners. Only success is remembered, because a failure may be transient.
+    static IS_LOADED: AtomicBool = AtomicBool::new(false);
+    let is_loaded = IS_LOADED.load(Relaxed) || sock_diag::list(sock_diag::LISTENING).is_some();
+    IS_LOADED.fetch_or(is_loaded, Relaxed);
+    is_loaded
 }
 
 /// Returns the sockets that listen on a port.

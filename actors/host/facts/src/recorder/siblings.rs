@@ -3,9 +3,9 @@
 
 use super::Recorder;
 use hale_host::blocking;
-use hale_model::Timestamp;
-use hale_snapshots::known_good::snapshot::changed_at;
 use hale_snapshots::known_good::{Snapshot, packages};
+use hale_snapshots::watch::Watch;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The shortest time between two readings. dpkg changes its database many times in one upgrade.
@@ -13,8 +13,9 @@ const MIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The last reading.
 pub(super) struct Reading {
-    /// The snapshot's packages, and the time of dpkg's database.
-    basis: (Vec<String>, Timestamp),
+    /// The snapshot's packages.
+    labels: Vec<String>,
+    database: Watch,
     at: Instant,
 }
 
@@ -24,15 +25,21 @@ impl Recorder {
         let labels = Vec::from_iter(latest.package_labels().into_iter().cloned());
         labels.first()?;
 
-        let database = hale_host::path::metadata(packages::DATABASE).ok()?;
-        let basis = (labels, changed_at(&database));
-        let is_current = |last: &Reading| last.basis == basis || last.at.elapsed() < MIN_INTERVAL;
-        if self.siblings.as_ref().is_some_and(is_current) {
+        let is_current = |last: &Reading| {
+            last.at.elapsed() < MIN_INTERVAL
+                || last.labels == labels && !last.database.has_changed()
+        };
+        if self.siblings.as_ref().is_some_and(is_current)
+            || !hale_host::path::is_file(packages::DATABASE)
+        {
             return None;
         }
+        let mut database = Watch::default();
+        database.add(Path::new(packages::DATABASE));
         let installed = packages::installed().await.ok()?;
         self.siblings = Some(Reading {
-            basis,
+            labels,
+            database,
             at: Instant::now(),
         });
 
