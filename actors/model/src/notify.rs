@@ -62,11 +62,6 @@ impl Receiver {
         self.0.starts_with("pagerduty.")
     }
 
-    /// Returns whether `notify.webhook_url` configures it.
-    pub fn is_text_webhook(&self) -> bool {
-        self.name() == Self::TEXT_WEBHOOK
-    }
-
     /// Returns whether it has threads, in which a reply does not notify anybody again.
     pub fn has_threads(&self) -> bool {
         self.0.starts_with("slack.")
