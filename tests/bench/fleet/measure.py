@@ -11,7 +11,7 @@ from contextlib import suppress
 import machine
 from cluster import Cluster
 from machine import Stopped
-from systems import Node
+from systems import GROUP_SIZE, Node
 
 Figures = dict[str, float]
 Metrics = dict[Node, dict[str, float]]
@@ -129,12 +129,14 @@ def victim(cluster: Cluster, metrics: Metrics) -> Node:
 def failure(cluster: Cluster, node: Node, figures: Figures) -> None:
     """Kills a node, and adds the times until a write commits and the others know of the death."""
     client = next(other for other in reversed(cluster.nodes) if other is not node)
-    killed_at = cluster.kill(node)
+    killed_at, killed_on_clock = cluster.kill(node), time.time()
     node.process.wait()
+    figures["exit_seconds"] = time.monotonic() - killed_at
     deadline, finished = killed_at + FAILURE_TIMEOUT, threading.Event()
 
     def write() -> None:
         while not cluster.system.write(client):
+            figures["failed_writes"] = figures.get("failed_writes", 0) + 1
             if finished.wait(RETRY_DELAY):
                 return
         figures["failover_seconds"] = time.monotonic() - killed_at
@@ -157,6 +159,11 @@ def failure(cluster: Cluster, node: Node, figures: Figures) -> None:
         cluster.require("a write commits again", lambda: not writer.is_alive(), deadline)
     finally:
         finished.set()
+
+    # This tells a slow election from a client that is slow to learn of its result.
+    starts = (at for other in cluster.nodes[:GROUP_SIZE] for at in cluster.system.elections(other))
+    if delays := [at - killed_on_clock for at in starts if at > killed_on_clock]:
+        figures["elections"], figures["election_seconds"] = len(delays), min(delays)
 
 
 def failures(cluster: Cluster, metrics: Metrics, count: int, limit: int) -> Figures:

@@ -32,6 +32,7 @@ ROWS = {
     "status_seconds_max": "status of all nodes, maximum of 3 (s)",
     "status_silent_max": "  nodes that were silent, maximum",
     "kills": "kills of the leader or the oldest node",
+    "election_seconds_max": "  an election starts, maximum (s)",
     "failover_seconds_median": "  a write commits, median (s)",
     "failover_seconds_max": "  a write commits, maximum",
     "death_known_half_seconds_median": "  half of the others know, median (s)",

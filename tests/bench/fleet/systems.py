@@ -2,11 +2,13 @@
 
 import http.client
 import json
+import os
 import re
 import shutil
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -94,6 +96,10 @@ class System(ABC):
         """Returns whether a write through this node was committed."""
         return False
 
+    def elections(self, node: Node) -> list[float]:
+        """Returns the Unix times at which this node has started an election."""
+        return []
+
     def silent_nodes(self, node: Node) -> int | None:
         """Returns how many nodes are missing from this node's status of the cluster, if it has one."""
         return None
@@ -164,6 +170,7 @@ class Hale(System):
         flags = ["--data-dir", str(data), "--host", node.name, "--bind", node.address]
         flags += ["--listen", node.api, "--config", "hale.toml"]
         env = {"HALE_DISCOVER": "false", "HALE_TERMINALS": "false"}
+        env |= {name: value for name, value in os.environ.items() if name == "HALE_LOG"}
         if seed:
             env["HALE_JOIN_TOKEN"] = self.join_token
         elif not node.has_joined and not self.command(node, "init", *flags):
@@ -189,6 +196,10 @@ class Hale(System):
         # Without a service, the budget would also limit the restarts of the outage.
         budget = {"name": "benchmark", "service": "unused", "at_most": 1}
         return request(node, "/v1/budgets", budget) is not None
+
+    def elections(self, node: Node) -> list[float]:
+        times = re.findall(r"^(\S+) .*starting an election", node.log.read_text(), re.MULTILINE)
+        return [datetime.fromisoformat(time).timestamp() for time in times]
 
     def silent_nodes(self, node: Node) -> int | None:
         response = request(node, "/v1/cluster", timeout=3 * REQUEST_TIMEOUT)
