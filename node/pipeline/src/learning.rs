@@ -176,6 +176,10 @@ impl Context {
         let mut changes = Box::pin(snapshots::differences(&facts)).await.ok()?;
         let (mut acts, commands) = recent_acts::since(&facts, incident.began_at()).await.ok()?;
 
+        // A boot starts every unit. That is no fix to repeat, so only what a person did counts.
+        let has_rebooted = hale_host::boot::age() < now().since(incident.began_at());
+        acts.retain(|act| !has_rebooted || act.by.is_some());
+
         let mut edits = suspects.removed(&changes);
         changes.retain(|change| !history.was_acting(change.at));
         let mut made = made_since(incident.began_at(), &changes);
@@ -203,7 +207,8 @@ impl Context {
         }
         resolution.edits.truncate(MAX_NAMED_CHANGES);
 
-        let has_other_reason = may_be_hale || harm.root.is_some() || history.was_acting(at);
+        let has_other_reason =
+            may_be_hale || has_rebooted || harm.root.is_some() || history.was_acting(at);
         (!resolution.is_spontaneous() || !has_other_reason).then_some(resolution)
     }
 
