@@ -48,7 +48,12 @@ impl Context {
             let this = Arc::clone(self);
             tokio::spawn(async move {
                 let verdict = this.verdict(&examination.service, examination.since);
-                let verdict = Box::pin(verdict).await;
+                let verdict = match Box::pin(verdict).await {
+                    works @ (Verdict::Works | Verdict::Serves) => this
+                        .taken_listener(&examination.service)
+                        .map_or(works, Verdict::Doubtful),
+                    other => other,
+                };
                 if matches!(verdict, Verdict::Fails(_)) {
                     this.deps
                         .history
@@ -72,6 +77,25 @@ impl Context {
 
         let facts = self.known_good.facts(service).watching();
         Box::pin(hale_facts::verdict::of(&facts, since)).await
+    }
+
+    /// Describes a listener that a service has taken from another, whose clients it then receives. The
+    /// loser's incident opens only once that has lasted.
+    fn taken_listener(&self, service: &ServiceName) -> Option<String> {
+        let monitoring = &self.known_good.monitoring;
+        let others = self.deps.config.current().local_services();
+        others
+            .iter()
+            .filter(|one| *one != service)
+            .find_map(|other| {
+                let mut findings = self.report(other).findings.into_iter();
+                let lost =
+                    findings.find(|one| monitoring.read(service.as_str(), |m| m.has_taken(one)))?;
+                Some(format!(
+                    "it listens on {}, which {other} has lost",
+                    lost.subject
+                ))
+            })
     }
 
     /// Returns what a service's monitor knows. This sends no probe and starts no program.

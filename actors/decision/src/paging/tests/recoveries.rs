@@ -378,7 +378,7 @@ fn the_end_of_an_incident_is_disproved_once_if_its_service_was_removed() {
     assert_eq!(disproved, [3]);
 }
 
-/// Returns the messages of a paged service that returns at second 20, and of another on its host that
+/// Returns the messages of a paged service that returns at second 70, and of another on its host that
 /// fails for good from `fails_at`. A `?` marks a doubt.
 fn return_beside_a_failure(fails_at: i64) -> String {
     let settings = Settings {
@@ -398,10 +398,9 @@ fn return_beside_a_failure(fails_at: i64) -> String {
     let (mut pager, mut sent) = (Pager::<u8>::default(), vec![]);
     for second in 0..200 {
         let now = Timestamp::from_secs(second);
-        for (_, step) in PAGED.iter().filter(|(at, _)| *at == second) {
-            match change(*step, now, &mut first) {
-                Some(change) => pager.on_change(now, &change),
-                None => assert!(pager.on(now, &first.id, event(*step, now).unwrap())),
+        for (at, step) in [(0, FAIL), (70, PASS), (76, Resolve)] {
+            if at == second {
+                pager.on_change(now, &change(step, now, &mut first).unwrap());
             }
         }
         if second == fails_at {
@@ -427,6 +426,6 @@ fn return_beside_a_failure(fails_at: i64) -> String {
 
 #[test]
 fn a_page_stays_open_until_a_service_that_failed_at_its_return_has_paged() {
-    assert_eq!(return_beside_a_failure(19), "page other end?");
-    assert_eq!(return_beside_a_failure(40), "page end other");
+    assert_eq!(return_beside_a_failure(69), "page other end?");
+    assert_eq!(return_beside_a_failure(90), "page end other");
 }

@@ -89,6 +89,12 @@ impl Monitor {
         self.wordings.has_past
     }
 
+    /// Returns whether a finding of another service is about a lost listener that this one now has.
+    pub fn has_taken(&self, finding: &Finding) -> bool {
+        let mut open = self.listeners.open.iter();
+        finding.source == Source::Listener && open.any(|one| one.to_string() == finding.subject)
+    }
+
     /// Returns what it has learned.
     pub fn memory(&self) -> Memory {
         Memory {

@@ -334,6 +334,22 @@ fn a_lost_listener_pages_if_it_has_had_clients() {
 }
 
 #[test]
+fn a_service_has_taken_a_listener_only_if_it_has_the_lost_one() {
+    let open = |ports: &[u16]| Input::Listening(ports.iter().map(|p| Endpoint::Tcp(*p)).collect());
+    for (port, expected) in [(25, true), (26, false)] {
+        let mut host = Host::default();
+        host.run(60, |_| {
+            vec![open(&[25, 9000]), connections(&[(1, [5000, 400])])]
+        });
+        host.run_behind_proxy(4, |_| vec![open(&[port])], |_| vec![open(&[9000])]);
+
+        let lost = host.report("shop").findings.pop().unwrap();
+        assert!(!lost.is_confirmed);
+        assert_eq!(host.monitors.get_mut("proxy").has_taken(&lost), expected);
+    }
+}
+
+#[test]
 fn a_proxys_errors_blame_its_upstream_only_with_evidence_from_there() {
     for (has_error, expected) in [(true, [false, true]), (false, [true, false])] {
         let mut host = Host::default();
