@@ -55,7 +55,9 @@ def main() -> None:
     tokens = (Path(sys.argv[1]) / "vocab.txt").read_text(encoding="utf-8").rstrip("\n").split("\n")
     ids = {token: number for number, token in enumerate(tokens)}
 
-    kept = {ids[token] for token in tokens if token in SPECIAL or len(token.removeprefix("##")) == 1}
+    kept = {
+        ids[token] for token in tokens if token in SPECIAL or len(token.removeprefix("##")) == 1
+    }
     kept.update(number for word in words() for number in pieces(word, ids))
     for golden in json.loads((HERE / "golden.json").read_text()):
         kept.update(golden["ids"])
