@@ -132,7 +132,7 @@ mod tests {
         const UNKNOWN: u16 = 100;
         let embedder = Embedder::embedded().unwrap();
         for word in ["dormitory", "ошибка"] {
-            let ids = published_ids(&embedder, word);
+            let ids = published_ids(embedder, word);
             assert!(ids.len() > 3 && !ids.contains(&UNKNOWN), "{word}: {ids:?}");
         }
     }
@@ -142,7 +142,7 @@ mod tests {
         let embedder = Embedder::embedded().unwrap();
         for golden in goldens() {
             assert_eq!(
-                published_ids(&embedder, &golden.text),
+                published_ids(embedder, &golden.text),
                 golden.ids,
                 "{:?}",
                 golden.text
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_special_token_in_a_log_line_is_only_text() {
         let embedder = Embedder::embedded().unwrap();
-        let ids = published_ids(&embedder, "a [SEP] b");
+        let ids = published_ids(embedder, "a [SEP] b");
         assert!(!ids[1..].contains(&101));
         assert_eq!(ids.iter().filter(|id| **id == 102).count(), 1);
     }
