@@ -144,9 +144,7 @@ impl Recovery {
                 return is_futile.then(|| Conclusion::Removed(why.clone()));
             }
             (Verdict::Doubtful(why), _) => why.clone(),
-            (_, Some((dependent, _))) => {
-                format!("{dependent}, which failed with it or as it returned, still fails")
-            }
+            (_, Some((dependent, _))) => format!("{dependent}, which failed with it, still fails"),
             (Verdict::Serves, None) if !was_exhausted => return Some(Conclusion::Works),
             (Verdict::Serves | Verdict::Works, None) => {
                 return (lasted >= period).then_some(Conclusion::Works);
@@ -175,19 +173,6 @@ fn are_one_outage(one: &Incident, other: &Incident) -> bool {
 
     let starts = [one.began_at(), other.began_at()];
     starts[0].max(starts[1]).since(starts[0].min(starts[1])) <= ONSET_PERIOD
-}
-
-/// Returns whether another service began to fail just as this one returned. It may have lost its port
-/// or its files to it, and an all-clear would be followed by a page for the same clients.
-fn has_displaced<M>(returned: &Tracked<M>, other: &Incident) -> bool {
-    let (Some(recovery), own) = (&returned.recovery, &returned.incident) else {
-        return false;
-    };
-    let (at, since) = (recovery.began_at, other.began_at());
-    other.service.is_some()
-        && other.service != own.service
-        && since.since(own.began_at()) > ONSET_PERIOD
-        && at.max(since).since(at.min(since)) <= ONSET_PERIOD
 }
 
 impl<M: Clone> Pager<M> {
@@ -235,12 +220,7 @@ impl<M: Clone> Pager<M> {
             let roots = tracked.grouping.link.iter().flat_map(|link| &link.path);
             let others = lasting.iter().map(|other| &other.incident);
             let siblings = others.filter(|other| are_one_outage(incident, other));
-            let returned = self
-                .incidents
-                .values()
-                .filter(|t| has_displaced(t, incident));
-            let related = siblings.chain(returned.map(|tracked| &tracked.incident));
-            let roots = Vec::from_iter(roots.chain(related.map(|other| &other.id)).cloned());
+            let roots = Vec::from_iter(roots.chain(siblings.map(|other| &other.id)).cloned());
             (incident.id.clone(), incident.service.clone(), roots)
         }));
 

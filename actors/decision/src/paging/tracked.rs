@@ -73,7 +73,7 @@ pub(super) struct Tracked<M> {
     /// The wait for its service to work, since its symptoms ended.
     #[serde(default)]
     pub(super) recovery: Option<Recovery>,
-    /// The incidents of this host that have failed with it, or as it returned.
+    /// The incidents of this host that have failed with it.
     #[serde(default)]
     pub(super) dependents: BTreeSet<IncidentId>,
 }

@@ -304,7 +304,7 @@ fn fix_beside_a_proxy(
 #[test]
 fn a_fix_waits_for_the_proxy_in_front_and_is_sent_with_a_doubt_if_that_keeps_failing() {
     assert_eq!(fix_beside_a_proxy(20, None), Some((21, None)));
-    let doubt = "proxy, which failed with it or as it returned, still fails";
+    let doubt = "proxy, which failed with it, still fails";
     assert_eq!(
         fix_beside_a_proxy(999, None),
         Some((95, Some(doubt.into())))
@@ -313,7 +313,7 @@ fn a_fix_waits_for_the_proxy_in_front_and_is_sent_with_a_doubt_if_that_keeps_fai
 
 #[test]
 fn a_fix_waits_for_a_service_that_failed_at_once_only_if_the_cause_is_the_same() {
-    let doubt = "proxy, which failed with it or as it returned, still fails";
+    let doubt = "proxy, which failed with it, still fails";
     let same = fix_beside_a_proxy(999, Some(Kind::Stopped));
     assert_eq!(same, Some((95, Some(doubt.into()))));
     assert_eq!(fix_beside_a_proxy(999, Some(Kind::Hung)), Some((6, None)));
@@ -376,56 +376,4 @@ fn the_end_of_an_incident_is_disproved_once_if_its_service_was_removed() {
         disproved.extend(pager.take_disproved(now).into_iter().map(|_| second));
     }
     assert_eq!(disproved, [3]);
-}
-
-/// Returns the messages of a paged service that returns at second 70, and of another on its host that
-/// fails for good from `fails_at`. A `?` marks a doubt.
-fn return_beside_a_failure(fails_at: i64) -> String {
-    let settings = Settings {
-        deadline: Duration::from_secs(60),
-        page_delay: Duration::ZERO,
-        every_anomaly: false,
-        recovery_period: Some(Duration::from_secs(30)),
-    };
-    let mut first = new_incident(Timestamp::from_secs(0));
-    let start = Timestamp::from_secs(fails_at);
-    let mut other = Incident {
-        id: IncidentId::at(start, 2),
-        service: "other".parse().ok(),
-        ..new_incident(start)
-    };
-
-    let (mut pager, mut sent) = (Pager::<u8>::default(), vec![]);
-    for second in 0..200 {
-        let now = Timestamp::from_secs(second);
-        for (at, step) in [(0, FAIL), (70, PASS), (76, Resolve)] {
-            if at == second {
-                pager.on_change(now, &change(step, now, &mut first).unwrap());
-            }
-        }
-        if second == fails_at {
-            pager.on_change(now, &change(FAIL, now, &mut other).unwrap());
-        }
-
-        pager.on(now, &first.id, Event::Examined(Verdict::Serves));
-        for effect in pager.poll(now, &settings, |_| false) {
-            let Effect::Send(message) = effect else {
-                continue;
-            };
-            let what = match message.kind {
-                NoticeKind::Recovered if message.doubt.is_some() => "end?",
-                NoticeKind::Recovered => "end",
-                _ if message.incident.id == other.id => "other",
-                _ => "page",
-            };
-            sent.push(what);
-        }
-    }
-    sent.join(" ")
-}
-
-#[test]
-fn a_page_stays_open_until_a_service_that_failed_at_its_return_has_paged() {
-    assert_eq!(return_beside_a_failure(69), "page other end?");
-    assert_eq!(return_beside_a_failure(90), "page end other");
 }
