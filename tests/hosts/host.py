@@ -4,10 +4,12 @@ import contextlib
 import itertools
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -105,14 +107,17 @@ class Host:
         if not self.is_running():
             raise RuntimeError(f"{self.name} is off")
         enter = ["nsenter", "--target", self.leader, "--all", "--wd"]
-        return subprocess.run(
-            [*enter, "timeout", "--kill-after=5", str(timeout), "bash", "-ec", script],
-            env=self.env,
-            input=stdin,
-            capture_output=True,
-            errors="replace",
-            check=False,
-        )
+        command = [*enter, "timeout", "--kill-after=5", str(timeout), "bash", "-ec", script]
+        pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+
+        # A host that shuts down stops all its processes, and nsenter stops with its child. The host
+        # cannot end until nsenter continues and collects that child.
+        process = subprocess.Popen(command, env=self.env, errors="replace", **pipes)
+        with ThreadPoolExecutor(1) as pool:
+            output = pool.submit(process.communicate, stdin)
+            while wait([output], timeout=5).not_done:
+                process.send_signal(signal.SIGCONT)
+        return subprocess.CompletedProcess(command, process.returncode, *output.result())
 
     def run(self, script, stdin=""):
         """Runs a shell script that must succeed, and returns its output."""
