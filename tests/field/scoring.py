@@ -89,10 +89,14 @@ def result(cause: str, seen: Json) -> str:
         return "fixed alone"
     if seen.get("works_after_approval") and not seen["works_alone"]:
         return "fixed with one approval"
+    return paging(cause, pages(seen))
 
-    if not pages(seen):
+
+def paging(cause: str, sent: list[Json]) -> str:
+    """Returns the result of an outage that Hale has not fixed, given its pages."""
+    if not sent:
         return "no page"
-    has_cause = any(names_cause(cause, page) for page in pages(seen))
+    has_cause = any(names_cause(cause, page) for page in sent)
     return "paged with the cause" if has_cause else "paged without it"
 
 

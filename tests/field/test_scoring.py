@@ -8,6 +8,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 import outage
 import scoring
+import twice
 
 UNATTENDED_RUN = {"decision": {}, "execution_log": [{"status": "success"}]}
 QUIET = {
@@ -100,3 +101,19 @@ class Scoring(unittest.TestCase):
         self.assertEqual(early.violations, ["false end"])
         self.assertIn("false end", scoring.details([early]))
         self.assertEqual(row(**fixed, messages=[message("notice", "", 89, True)]).violations, [])
+
+
+class Twice(unittest.TestCase):
+    def test_a_page_counts_only_for_the_outage_in_which_it_came(self) -> None:
+        seen = {
+            "stages": [twice.APPROVED, twice.BY_HAND, twice.BY_HAND, twice.ALONE],
+            "starts": [10, 100, 200, 300],
+            "messages": [message("page", "no quota", 20), message("page", "unknown", 110)],
+        }
+        described = [
+            "paged with the cause, approved",
+            "paged without it, fixed by hand",
+            "no page, fixed by hand",
+            "fixed alone",
+        ]
+        self.assertEqual(twice.describe("quota", seen), described)

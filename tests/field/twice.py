@@ -3,6 +3,7 @@
 import sys
 import time
 
+import scoring
 from scoreboard import board
 from stack_host import RECOVERY_TIMEOUT, Json, Site, wait
 from trials import OUTAGE_TIMEOUT, WARM_UP_PERIOD, config_with_check, recovery_timeout, start_node
@@ -57,6 +58,7 @@ def play_outage(site: Site) -> str:
 
 def with_hale_twice(site: Site) -> Json:
     start_node(site, config_with_check(site.case))
+    starts = [time.time()]
     stages = [play_outage(site)]
     if stages == [NO_FAULT]:
         raise RuntimeError("the client did not notice the fault")
@@ -65,13 +67,26 @@ def with_hale_twice(site: Site) -> Json:
         pause = WARM_UP_PERIOD + (0 if stages[-1] == BY_HAND else RELAPSE_PERIOD)
         print(f"{site.case.name}: {stages[-1]}; next fault in {pause} s", file=sys.stderr)
         time.sleep(pause)
+        starts.append(time.time())
         stages.append(play_outage(site))
     return {
         "stages": stages,
+        "starts": starts,
         "messages": site.messages(),
         "records": runs(site),
         "status": site.shell("hale standing; hale stats")[1],
     }
+
+
+def describe(cause: str, seen: Json) -> list[str]:
+    """Returns how each outage ended, and how Hale paged for those that it did not fix alone."""
+    described = []
+    ends = [*seen["starts"][1:], float("inf")]
+    for stage, began, end in zip(seen["stages"], seen["starts"], ends, strict=True):
+        pages = [page for page in scoring.pages(seen | {"began": began}) if page["at"] < end]
+        is_plain = stage in (ALONE, NO_FAULT, HARMED)
+        described.append(stage if is_plain else f"{scoring.paging(cause, pages)}, {stage}")
+    return described
 
 
 def report(results: dict[str, list[str]]) -> str:
