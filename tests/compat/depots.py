@@ -190,8 +190,33 @@ def record(hale: Hale, builtins: list[str]) -> dict:
     return recorded
 
 
+class Risk:
+    """The checks of the recorded risk. They start the services, so they come first."""
+
+    def __init__(self, hale: Hale, builtins: list[str], recorded: dict) -> None:
+        self.node = _node(hale, builtins)
+        self.recorded = recorded
+
+    def check_is_kept(self) -> None:
+        """Requires the risk before the node has examined anything."""
+        self.inbox = _install()
+        AT_RISK.settings.unlink()
+        self.node.start()
+
+        metrics = self.node.fetch("GET", "/metrics").decode().splitlines()
+        counted = [line for line in metrics if line.startswith("hale_risks{")]
+        require(any('"missing"' in line and line.endswith(" 1") for line in counted), f"{counted}")
+        require_equal("risks", _risks(self.node), [self.recorded["risk"]])
+
+    def check_ends(self) -> None:
+        """Requires the message of its end, which only a risk with a stored notice gets."""
+        AT_RISK.settings.write_text("shelves = 12\n")
+        types = wait_for("the end of the risk", self.inbox.about_the_risk)
+        require_equal("messages about the risk", types, ["alert.resolved"])
+
+
 class Stored:
-    """The checks of a recorded data directory. Each uses another service."""
+    """The other checks of a recorded data directory. Each uses another service."""
 
     def __init__(self, hale: Hale, builtins: list[str], recorded: dict) -> None:
         self.node = _node(hale, builtins)
@@ -199,23 +224,8 @@ class Stored:
 
     def start(self) -> None:
         """Deploys while no node runs, so that only the data directory has the other release."""
-        self.inbox = _install()
         RESTORED.deploy(BAD_RELEASE)
-        AT_RISK.settings.unlink()
         self.node.start()
-
-    def check_risk_is_kept(self) -> None:
-        """Requires the risk before the node has examined anything, and then removes its cause."""
-        metrics = self.node.fetch("GET", "/metrics").decode().splitlines()
-        counted = [line for line in metrics if line.startswith("hale_risks{")]
-        require(any('"missing"' in line and line.endswith(" 1") for line in counted), f"{counted}")
-        require_equal("risks", _risks(self.node), [self.recorded["risk"]])
-        AT_RISK.settings.write_text("shelves = 12\n")
-
-    def check_risk_ends(self) -> None:
-        """Requires the message of its end, which only a risk with a stored notice gets."""
-        types = wait_for("the end of the risk", self.inbox.about_the_risk)
-        require_equal("messages about the risk", types, ["alert.resolved"])
 
     def check_tree_is_compared(self) -> None:
         change = eventually(lambda: RESTORED.release_change(self.node))

@@ -3,6 +3,7 @@
 import http.client
 import json
 import subprocess
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import sandbox
@@ -38,11 +39,27 @@ systemd = false
 
 
 class Hale:
-    """A binary and the directory that it runs in."""
+    """A binary, the directory that it runs in, and how far its clock is behind."""
 
-    def __init__(self, binary: Path, directory: Path):
+    def __init__(self, binary: Path, directory: Path, lag: timedelta = timedelta()):
         self.binary = binary
         self.directory = sandbox.hand_over(directory)
+        self.lag = lag
+
+    def now(self) -> datetime:
+        return datetime.now(UTC) - self.lag
+
+    def process_options(self) -> dict:
+        options = sandbox.process_options(self.directory)
+        if self.lag:
+            libraries = list(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+            require(bool(libraries), "libfaketime is not installed: run tests/set-up")
+            options["env"] |= {
+                "LD_PRELOAD": str(libraries[0]),
+                "FAKETIME": f"{-self.lag.total_seconds():+.0f}",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            }
+        return options
 
     def run(self, *args: str, timeout: float = WAIT_TIMEOUT) -> subprocess.CompletedProcess:
         return subprocess.run(
@@ -51,7 +68,7 @@ class Hale:
             encoding="utf-8",
             timeout=timeout,
             check=False,
-            **sandbox.process_options(self.directory),
+            **self.process_options(),
         )
 
     def text(self, *args: str, codes=(0,), timeout: float = WAIT_TIMEOUT) -> str:
@@ -93,7 +110,7 @@ class Node:
                 [self.hale.binary, *(args or ["node"]), "--config", self.config],
                 stdout=log,
                 stderr=log,
-                **sandbox.process_options(self.hale.directory),
+                **self.hale.process_options(),
             )
 
     def wait_ready(self) -> None:

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import shop
 from checks import eventually, require_none
@@ -79,7 +79,7 @@ hale transfer-leadership
 
 
 def collect(node: Node, requests: list[str], incident: str = "") -> set[str]:
-    now = datetime.now(UTC).replace(microsecond=0)
+    now = node.hale.now().replace(microsecond=0)
     values = {
         "INCIDENT": incident,
         "EARLIER": f"{now - timedelta(seconds=1):%FT%TZ}",
