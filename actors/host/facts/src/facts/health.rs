@@ -10,12 +10,14 @@ use hale_monitor::{Monitor, Observation, Report, Source};
 use hale_services::health::configured::Check;
 use hale_services::health::{Attempt, Failure, FailureKind, Probe, is_unfit};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The kind of check that stands for a failure that the monitor has inferred.
 pub(super) const CLIENTS: &str = "clients";
 /// The same for a failure that only the team's outside monitoring reports.
 const OUTSIDE: &str = "outside";
+const SENSOR_PREFIX: &str = "check ";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves time for the facts that build on this one.
 const MAX_TIMEOUT: Duration = Duration::from_secs(4);
@@ -147,7 +149,7 @@ async fn run(check: &Check, facts: &Facts) -> Result<Health, ReadError> {
 }
 
 /// Returns the addresses of the target's checks, as in [`Health::address`].
-pub fn addresses(target: &Target) -> std::collections::BTreeSet<String> {
+pub fn addresses(target: &Target) -> BTreeSet<String> {
     Check::all(target).iter().map(Check::address).collect()
 }
 
@@ -185,8 +187,9 @@ async fn of_clients(facts: &Facts, probes: bool) -> Option<Health> {
     })
 }
 
-/// Returns the names under which a snapshot records that the target's checks have passed.
-pub(crate) fn ids(facts: &Facts) -> std::collections::BTreeSet<String> {
+/// Returns the names under which a snapshot records that the target's checks have passed. `earlier`
+/// are those of the previous snapshot.
+pub(crate) fn ids(facts: &Facts, earlier: &BTreeSet<String>) -> BTreeSet<String> {
     let (checks, mut ids) = (Check::all(facts.target()), addresses(facts.target()));
     ids.extend(checks.iter().filter_map(|check| {
         Some(
@@ -201,12 +204,16 @@ pub(crate) fn ids(facts: &Facts) -> std::collections::BTreeSet<String> {
         .monitoring
         .read(facts.name(), Monitor::passed_sensors);
     ids.extend(sensors.iter().map(|name| sensor_id(name)));
+
+    // After a reboot, the monitor knows nothing of a program until its first run has ended.
+    let sensors = earlier.iter().filter(|id| id.starts_with(SENSOR_PREFIX));
+    ids.extend(sensors.cloned());
     ids
 }
 
 /// Returns the name under which a snapshot records that a check program or a heartbeat has passed.
 pub fn sensor_id(name: &str) -> String {
-    format!("check {name}")
+    format!("{SENSOR_PREFIX}{name}")
 }
 
 /// Returns whether one of the target's checks is known not to work as configured. It sends nothing.
@@ -290,6 +297,13 @@ pub(super) mod tests {
         let found = health(json!({"health_checks": [{"tcp": address}, http]})).await;
         assert_eq!((found.check, found.is_reachable), ("http", true));
         assert_eq!(found.failure, Some(FailureKind::Timeout));
+    }
+
+    #[test]
+    fn a_program_that_has_passed_stays_proven_and_a_removed_url_does_not() {
+        let earlier = [sensor_id("login"), "http://127.0.0.1:1/old".to_owned()].into();
+        let facts = facts(json!({"unit": "a.service"}));
+        assert_eq!(ids(&facts, &earlier), [sensor_id("login")].into());
     }
 
     #[tokio::test]

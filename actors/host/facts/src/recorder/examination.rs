@@ -252,7 +252,7 @@ impl Recorder {
                     || running.listens.contains(&address.to_string())
             });
         }
-        next.passed_checks = health::ids(facts);
+        next.passed_checks = health::ids(facts, &old.passed_checks);
         let container = facts.container().await.ok().flatten();
         if let Some(now) = container.filter(|now| next.image.as_ref() == Some(&now.image))
             && let Some(known) = &mut next.container
