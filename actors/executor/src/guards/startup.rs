@@ -294,6 +294,10 @@ impl Guards<'_> {
             runner,
         );
         let mut seen = Box::pin(observation).await;
+        if let Some(service) = &subject.service {
+            let report = self.tools.resources.monitoring.report(service.as_str());
+            seen.discount_requests(&report, now().minus(status.startup.age.unwrap_or_default()));
+        }
         if seen.awaits_response && status.unit.is_job() {
             seen.awaits_response = !Box::pin(self.hangs_in_a_call(subject)).await;
         }

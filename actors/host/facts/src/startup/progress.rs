@@ -5,7 +5,9 @@ use hale_host::journal::{Entry, Query};
 use hale_host::sockets::{self, requests};
 use hale_host::unit::state;
 use hale_host::{Properties, ReadError, Runner, Target, http, proc, reading};
+use hale_model::Timestamp;
 use hale_model::log_meaning::{Meaning, is_any, without_time};
+use hale_monitor::Report;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -92,12 +94,19 @@ impl Observation {
         }
     }
 
+    /// Drops the lines that may be about failed requests, if a probe has got status 500 from the process
+    /// that began at `started_at`. A probe says less than a health URL, so the other signs still count.
+    pub fn discount_requests(&mut self, report: &Report, started_at: Timestamp) {
+        let mut probes = report.findings.iter().filter(|one| one.source.is_probe());
+        if probes.any(|one| one.failure.status == Some(500) && one.latest > started_at) {
+            self.lines.retain(|line| tells_of_work(line));
+        }
+    }
+
     /// Returns whether the service responds with an error, and reports no work that would end it.
     pub fn is_erroring(&self) -> bool {
         let mut texts = self.lines.iter().chain(&self.reports);
-        let reports_progress =
-            texts.any(|t| Meaning::Ratio.matches(t) && !Meaning::Gauge.matches(t));
-        self.has_error && !self.reports_recovery() && !reports_progress
+        self.has_error && !texts.any(|text| tells_of_work(text))
     }
 
     /// Returns whether the service reports that it is recovering.
@@ -107,6 +116,11 @@ impl Observation {
             .chain(&self.reports)
             .any(|text| Meaning::Recovery.matches(text))
     }
+}
+
+/// Returns whether a text reports a recovery, or how much of some work is done.
+fn tells_of_work(text: &str) -> bool {
+    Meaning::Recovery.matches(text) || Meaning::Ratio.matches(text) && !Meaning::Gauge.matches(text)
 }
 
 async fn journal_lines(unit: &str, runner: Runner) -> Result<Vec<String>, ReadError> {
