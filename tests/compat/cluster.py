@@ -3,7 +3,7 @@
 import itertools
 import json
 
-from checks import eventually, require, require_equal, wait_for
+from checks import Failure, eventually, require, require_equal, wait_for
 from hale import Hale, Node
 
 HOSTS = ["node-1", "node-2", "node-3"]
@@ -95,10 +95,19 @@ def verify(nodes: list[Node]) -> None:
 def write(node: Node, name: str) -> None:
     """Appends one audit entry that contains `name`."""
     # Setting a budget to its current value appends nothing, so each write has its own limit.
-    node.fetch("POST", "/v1/budgets", {"name": "probe", "at_most": next(_limits), "by": name})
+    request = "POST", "/v1/budgets", {"name": "probe", "at_most": next(_limits), "by": name}
+    try:
+        node.fetch(*request)
+    except Failure as error:
+        # A busy machine causes elections. Hale leaves it to the client to repeat such a change.
+        if "contact with the leader was lost" not in str(error):
+            raise
+        node.fetch(*request)
 
 
 def accept_writes(nodes: list[Node]) -> None:
+    # After a transfer of leadership, a follower may still forward to the former leader.
+    wait_for_leader(nodes)
     for node in nodes:
         write(node, f"write-through-{node.name}")
     log = b"".join(wait_for_equal_logs(nodes))
