@@ -148,6 +148,8 @@ impl<'a, O: Observer> Chooser<'a, O> {
             let Some(choice) = choice else {
                 continue;
             };
+            let surer = Box::pin(self.restart_in_place_of(&choice)).await;
+            let (choice, at) = surer.unwrap_or((choice, at));
 
             // A person may only have been faster than Hale, which is no reason to wake one now.
             let is_unattended = choice.decision.route == Route::Execute;
@@ -179,6 +181,17 @@ impl<'a, O: Observer> Chooser<'a, O> {
             unmatched.decision.object(confidence::unsupported(why));
         }
         Ok((unmatched, None))
+    }
+
+    /// Returns an unattended remedy of the last row, with the row's index, if a built-in restart needs
+    /// approval only because its text matches loosely. A still looser match would have led there too.
+    async fn restart_in_place_of(&mut self, choice: &Choice<'a>) -> Option<(Choice<'a>, usize)> {
+        let (at, row) = TABLE.iter().enumerate().next_back()?;
+        if !choice.is_loosely_matched_restart() || !self.situation.shows(row.fault) {
+            return None;
+        }
+        let surer = self.try_row(row).await?;
+        (surer.decision.route == Route::Execute).then_some((surer, at))
     }
 
     /// Probes the playbooks of a row in one round, and returns the first that passes.
@@ -337,6 +350,16 @@ impl Choice<'_> {
             && !self.decision.is_last_resort()
             && self.entry.is_some_and(|entry| !entry.is_custom)
             && (self.is_one_of_many || !self.needs_operator())
+    }
+
+    /// Returns whether text has suggested a built-in restart, and only the quality of that match keeps it
+    /// from running.
+    fn is_loosely_matched_restart(&self) -> bool {
+        let mut failed = self.decision.gates.iter().filter(|gate| !gate.passed);
+        self.decision.route == Route::Ask
+            && self.decision.gate(NOMINATED_GATE).is_none()
+            && self.entry.is_some_and(|e| e.is_restart() && !e.is_custom)
+            && failed.all(confidence::doubts_the_match)
     }
 
     /// Returns whether a guard, a check or a setting leaves a playbook that applies to an operator.

@@ -6,7 +6,7 @@ pub(crate) mod last_resort;
 mod measurement;
 
 pub use gates::level_gate;
-pub(crate) use gates::{forbids, out_of_steps, unsupported};
+pub(crate) use gates::{doubts_the_match, forbids, out_of_steps, unsupported};
 pub(crate) use measurement::readings;
 
 use crate::catalogue::Entry;

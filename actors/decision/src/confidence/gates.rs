@@ -12,6 +12,7 @@ use text::{direction, evidence, nearest, not_when, person, runner_up};
 
 pub(super) const EVIDENCE: &str = "evidence";
 pub(super) const DIAGNOSIS: &str = "diagnosis";
+const CONFIDENCE_TO_EXECUTE: &str = "confidence_to_execute";
 const LEVEL: &str = "level";
 pub(super) const ROOT_CAUSE: &str = "root_cause";
 /// The gates that judge a match by text and signature. A nominated playbook does not rest on one.
@@ -141,12 +142,7 @@ fn confidence_to_ask(g: &GateInput<'_>, c: &Confidence) -> Gate {
 }
 
 fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> Gate {
-    threshold(
-        "confidence_to_execute",
-        Route::Ask,
-        c.total,
-        g.policy.execute,
-    )
+    threshold(CONFIDENCE_TO_EXECUTE, Route::Ask, c.total, g.policy.execute)
 }
 
 /// Says why the host does not support the first playbook. A custom playbook may rest on its text,
@@ -449,6 +445,11 @@ pub fn level_gate(policy: &Policy) -> Gate {
 pub(crate) fn forbids(gate: &Gate) -> bool {
     let limit = gate.objection.as_ref().map(|objection| objection.limit);
     gate.name == LEVEL && limit == Some(Limit::Escalate)
+}
+
+/// Returns whether a gate judges only how well a playbook matches, and not whether a run is safe.
+pub(crate) fn doubts_the_match(gate: &Gate) -> bool {
+    [CONFIDENCE_TO_EXECUTE, "runner_up"].contains(&gate.name.as_str())
 }
 
 /// Builds the failed gate of an outage that has had all of its steps.

@@ -276,3 +276,28 @@ async fn the_last_resort_runs_alone_only_for_a_service_that_serves_nothing() {
         failing(setup, &[]).await.expect(expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_loosely_matched_restart_yields_only_to_one_that_may_run_unattended() {
+    const FAILING: &str = "failing_service_restart";
+    let mut loose = setup(&[RESTART, FAILING], &[]);
+    loose.added.push(Entry {
+        is_ranked: false,
+        ..entry(FAILING)
+    });
+
+    // The match is good enough by default, and loose if it needs a lead that no match can have.
+    failing(loose.clone(), &[]).await.expect_run(RESTART);
+    loose.policy.lead = 1.1;
+    failing(loose.clone(), &[]).await.expect_run(FAILING);
+
+    // Without consent, or after a report of damage, the request for the match stands.
+    let refused = Setup {
+        refused: &[(FAILING, "it has no consent")],
+        ..loose.clone()
+    };
+    for (setup, lines) in [(refused, &[][..]), (loose, &["split brain detected"])] {
+        let decision = failing(setup, lines).await.expect(Route::Ask).decision;
+        assert_eq!(decision.proposed().unwrap().as_str(), RESTART);
+    }
+}
