@@ -25,6 +25,9 @@ const MAX_FINAL_LINES: usize = 6;
 const MAX_FINDINGS: usize = 12;
 /// A file system with less space than this is full.
 const MIN_FREE_BYTES: u64 = 1 << 20;
+/// One that has been full needs this much, or else a tenth of its size, to count as freed. Less may
+/// only be the reserve that the node releases for its own records.
+const MIN_FREED_BYTES: u64 = 96 << 20;
 const LOCAL_FILE_SYSTEMS: [&str; 6] = ["ext3", "ext4", "xfs", "btrfs", "zfs", "tmpfs"];
 /// Lines in files are dated to the second.
 const DATING_ERROR: Duration = Duration::from_secs(1);
@@ -213,10 +216,7 @@ fn path_holds(cause: &Cause, paths: Vec<PathBuf>, at: Timestamp) -> Option<bool>
 
 /// Returns whether the file system of a path has no space or no inodes for an ordinary user.
 pub(super) fn is_full(path: &Path) -> bool {
-    let found = path
-        .ancestors()
-        .find_map(|part| rustix::fs::statvfs(part).ok());
-    found.as_ref().is_some_and(lacks_room)
+    file_system(path).as_ref().is_some_and(lacks_room)
 }
 
 /// Returns the same for the counts of a file system.
@@ -225,11 +225,22 @@ pub(in crate::facts) fn lacks_room(fs: &rustix::fs::StatVfs) -> bool {
     lacks_space || fs.f_files > 0 && fs.f_favail == 0
 }
 
+/// Returns whether too little has been freed on the file system of a path, after a write has failed.
+fn is_still_full(path: &Path) -> bool {
+    file_system(path).is_some_and(|fs| {
+        let bytes = |blocks: u64| blocks.saturating_mul(fs.f_frsize);
+        lacks_room(&fs) || bytes(fs.f_bavail) < MIN_FREED_BYTES.min(bytes(fs.f_blocks) / 10)
+    })
+}
+
 fn is_read_only(path: &Path) -> bool {
-    let found = path
-        .ancestors()
-        .find_map(|part| rustix::fs::statvfs(part).ok());
-    found.is_some_and(|fs| fs.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY))
+    file_system(path).is_some_and(|fs| fs.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY))
+}
+
+/// Returns the counts of the file system that has a path, or would have it.
+fn file_system(path: &Path) -> Option<rustix::fs::StatVfs> {
+    path.ancestors()
+        .find_map(|part| rustix::fs::statvfs(part).ok())
 }
 
 /// Returns the places to which the service wrote when it was healthy.
@@ -246,13 +257,13 @@ pub(super) fn written_places(evidence: &Evidence) -> Vec<PathBuf> {
 /// Without a path, a full file system that the service is not known to use leaves the question open.
 fn space_holds(cause: &Cause, evidence: &Evidence, target: &Target) -> Option<bool> {
     if let Some(path) = &cause.path {
-        return Some(is_full(Path::new(path)));
+        return Some(is_still_full(Path::new(path)));
     }
     let usual = ["/var/lib", "/var/log", "/var/tmp", "/tmp"].map(PathBuf::from);
     let mut known = data_paths(target)
         .chain(written_places(evidence))
         .chain(usual);
-    if known.any(|path| is_full(&path)) {
+    if known.any(|path| is_still_full(&path)) {
         return Some(true);
     }
     // A query of a network file system can hang.
