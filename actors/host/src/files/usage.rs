@@ -78,21 +78,22 @@ pub fn search_order(within: &Path, known: impl Iterator<Item = PathBuf>) -> Vec<
     roots
 }
 
-/// Returns the largest file of each directory on the file system of `place`, if it was written
-/// recently, with its size. The largest comes first.
+/// Returns the result of [`recent_in`] for the file system of `place`.
 pub fn recently_written(place: &Path) -> Vec<(PathBuf, u64)> {
     let above = place.ancestors();
     let mount = above.take_while(|it| same_file_system(it, place)).last();
     let roots = search_order(mount.unwrap_or(place), std::iter::empty());
-    recent_in(walk(&roots, SEARCH_BUDGET).directories)
+    recent_in(&walk(&roots, SEARCH_BUDGET).directories)
 }
 
-fn recent_in(directories: Vec<Directory>) -> Vec<(PathBuf, u64)> {
-    let largest = |directory: Directory| {
-        let (name, bytes) = directory.largest?;
-        Some((Path::new(&directory.path).join(name), bytes))
+/// Returns the largest file of each directory, if it was written recently, with its size. The largest
+/// comes first.
+pub fn recent_in(directories: &[Directory]) -> Vec<(PathBuf, u64)> {
+    let largest = |directory: &Directory| {
+        let (name, bytes) = directory.largest.as_ref()?;
+        Some((Path::new(&directory.path).join(name), *bytes))
     };
-    let mut files = Vec::from_iter(directories.into_iter().filter_map(largest));
+    let mut files = Vec::from_iter(directories.iter().filter_map(largest));
     files.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
     files.truncate(MAX_DATED_FILES);
 
@@ -260,7 +261,7 @@ mod tests {
         file("uploads/film.mp4", 900_000, 2);
         let logs = [file("log/a.log", 300_000, 0), file("tmp/b", 10_000, 0)];
 
-        let found = recent_in(walk(&[root.path().to_owned()], AMPLE_BUDGET).directories);
+        let found = recent_in(&walk(&[root.path().to_owned()], AMPLE_BUDGET).directories);
         assert_eq!(
             Vec::from_iter(found.into_iter().map(|(path, _)| path)),
             logs

@@ -39,6 +39,8 @@ pub(super) struct Place {
 struct Contents {
     shortage: Shortage,
     places: Vec<Place>,
+    /// The place of the largest file that was written recently.
+    growing: Option<PathBuf>,
     open: Vec<Handle>,
     is_complete: bool,
 }
@@ -134,6 +136,30 @@ pub(super) fn largest(directories: &[Directory], by_inodes: bool) -> Vec<Place> 
     places
 }
 
+/// Returns the place of the largest file that was written recently, if that file takes a notable part
+/// of the disk. It adds the file unless `places` has it or its directory.
+pub(super) fn growing(
+    directories: &[Directory],
+    disk_bytes: u64,
+    places: &mut Vec<Place>,
+) -> Option<PathBuf> {
+    let (path, amount) = usage::recent_in(directories).into_iter().next()?;
+    if percent(amount, Some(disk_bytes)) < MIN_PERCENT {
+        return None;
+    }
+
+    let has_it = |place: &&Place| place.path == path || Some(&*place.path) == path.parent();
+    if let Some(known) = places.iter().find(has_it) {
+        return Some(known.path.clone());
+    }
+    places.push(Place {
+        path: path.clone(),
+        amount,
+        user: user_of(&path),
+    });
+    Some(path)
+}
+
 fn user_of(file: &Path) -> Option<String> {
     Some(Names::of_users().get(path::metadata(file).ok()?.uid()))
 }
@@ -164,6 +190,10 @@ impl Contents {
             true => ("inodes", system::file_system(mount)?.f_files, "inodes "),
             false => ("disk", disk.used_bytes.saturating_add(disk.free_bytes), ""),
         };
+        let growing = match by_inodes {
+            true => None,
+            false => growing(&walked.directories, total, &mut places),
+        };
         let label = format!("{noun}on {}", disk.mount);
         Ok(Self {
             shortage: Shortage {
@@ -172,6 +202,7 @@ impl Contents {
                 label,
             },
             places,
+            growing,
             open,
             is_complete: walked.complete,
         })
@@ -179,6 +210,7 @@ impl Contents {
 
     fn holders(&self, owners: &Owners) -> Vec<Holder> {
         let mut found = self.of_deleted_files(owners);
+        let mut growing = None;
         for place in &self.places {
             let name = place.path.to_string_lossy();
             let inside = |h: &&Handle| !h.is_deleted && Path::new(&h.path).starts_with(&place.path);
@@ -199,12 +231,18 @@ impl Contents {
             if !self.is_complete {
                 holder.text += "; the search did not reach all files";
             }
-            if holder.percent >= if self.is_complete { MIN_PERCENT } else { 1 } {
+            if self.growing.as_ref() == Some(&place.path) {
+                growing = Some(holder);
+            } else if holder.percent >= if self.is_complete { MIN_PERCENT } else { 1 } {
                 found.push(holder);
             }
         }
+
+        // Older files may take more space, but they must not hide the one that fills the disk now.
         found.sort_by_key(|holder| Reverse(holder.amount));
-        found.truncate(MAX_HOLDERS);
+        found.truncate(MAX_HOLDERS - usize::from(growing.is_some()));
+        found.extend(growing);
+        found.sort_by_key(|holder| Reverse(holder.amount));
         found
     }
 

@@ -210,6 +210,29 @@ fn space_is_held_by_a_large_file_and_inodes_by_a_tree_of_small_directories() {
     }
 }
 
+#[test]
+fn a_file_that_was_written_recently_is_a_place_beside_larger_old_ones() {
+    let root = tempfile::tempdir().unwrap();
+    let create = crate::facts::test_files::create;
+    create(root.path(), "uploads/film.mp4", &vec![1; 4 << 20], 1);
+    create(root.path(), "shop/debug.out", &vec![1; 256 << 10], 0);
+    let budget = usage::Budget {
+        entries: 1000,
+        time: Duration::from_secs(600),
+    };
+    let walked = usage::walk(&[root.path().to_owned()], budget).directories;
+    let mut places = storage::largest(&walked, false);
+    assert_eq!(places.len(), 1);
+
+    // It counts by its share of the disk, and only once.
+    assert_eq!(storage::growing(&walked, 8 << 20, &mut places), None);
+    for _ in 0..2 {
+        let growing = storage::growing(&walked, 2 << 20, &mut places);
+        assert_eq!(growing, Some(root.path().join("shop/debug.out")));
+        assert_eq!(places.len(), 2);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_resource_that_hangs_is_reported_as_unknown() {
     let found = examine("disks", Box::pin(std::future::pending())).await;
