@@ -8,12 +8,14 @@ mod replay;
 use super::{Facts, log, snapshots};
 use choice::{Logs, Output, Process};
 use hale_host::log_lines::{Author, Line};
-use hale_host::{ReadError, Target, time};
+use hale_host::{Properties, ReadError, Target, time};
 use hale_model::Timestamp;
 use hale_model::log_meaning::is_os_error;
 use hale_model::pattern::Pattern;
 use hale_monitor::{Input, wording};
 use hale_services::served::without_colours;
+use std::ops::Range;
+use std::time::Duration;
 
 /// The most dependencies whose logs one measurement reads.
 const MAX_DEPENDENCIES: usize = 3;
@@ -66,7 +68,7 @@ pub(crate) async fn of_release(facts: &Facts, since: Timestamp, has_ended: bool)
     let mut output = Box::pin(output(&facts)).await.ok()?;
 
     // Many logs have only whole seconds.
-    let since = since.minus(std::time::Duration::from_secs(1));
+    let since = since.minus(Duration::from_secs(1));
     output.lines.retain(|line| line.at >= since);
     if has_ended && !matches!(output.process, Process::Stopped) {
         output.process = Process::Ended(since);
@@ -97,6 +99,10 @@ async fn output(facts: &Facts) -> Result<Output, ReadError> {
         Some(service) if service.is_running && !loops => {
             let is_changing = unit.is_some_and(|own| own.is_changing);
             let age = service.age.filter(|_| !is_changing).unwrap_or_default();
+
+            // What the previous process logged because it was asked to stop is no cause.
+            let stop = unit.and_then(|own| requested_stop(&own.shown, booted_at()));
+            lines.retain(|line| stop.as_ref().is_none_or(|stop| !stop.contains(&line.at)));
             Process::Running(time::now().minus(age))
         }
         _ if was_stopped => Process::Stopped,
@@ -107,6 +113,22 @@ async fn output(facts: &Facts) -> Result<Output, ReadError> {
         process,
         lines,
     })
+}
+
+/// Returns the period from a unit's last stop to its start, unless systemd restarted it by itself.
+fn requested_stop(unit: &Properties, booted_at: Timestamp) -> Option<Range<Timestamp>> {
+    let at = |property| {
+        let micros = unit.number(property).filter(|micros| *micros > 0)?;
+        Some(booted_at.plus(Duration::from_micros(micros)))
+    };
+    let period = at("ActiveExitTimestampMonotonic")?..at("InactiveExitTimestampMonotonic")?;
+    (unit.number("NRestarts") == Some(0)).then_some(period)
+}
+
+/// Returns the time from which systemd's monotonic timestamps count.
+fn booted_at() -> Timestamp {
+    let uptime = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
+    time::now().minus(Duration::try_from(uptime).unwrap_or_default())
 }
 
 /// Keeps the service's own words, and its manager's if they name an error of the system.
@@ -128,7 +150,7 @@ fn quotable(facts: &Facts, mut lines: Vec<Line>) -> Vec<Line> {
 /// of its start.
 pub(crate) async fn learn_past(facts: &Facts) -> Option<()> {
     let age = facts.service().await.ok()??.age?;
-    let started_at = time::now().minus(age + std::time::Duration::from_secs(1));
+    let started_at = time::now().minus(age + Duration::from_secs(1));
     let logs = Box::pin(log::sources_since(facts, started_at)).await.ok()?;
     let further = Box::pin(log::of_open_files(facts, started_at, &[])).await;
 
@@ -141,4 +163,25 @@ pub(crate) async fn learn_past(facts: &Facts) -> Option<()> {
     };
     facts.resources.monitoring.take(facts.name(), input);
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_stop_before_a_requested_start_is_a_period_of_goodbyes() {
+        let stop = |left_at: u64, restarts: u64| {
+            let unit = Properties::parse(&format!(
+                "ActiveExitTimestampMonotonic={left_at}\nInactiveExitTimestampMonotonic=52000000\n\
+                 NRestarts={restarts}\n"
+            ));
+            requested_stop(&unit, Timestamp::from_secs(1000))
+        };
+        let period = Timestamp::from_secs(1050)..Timestamp::from_secs(1052);
+        assert_eq!(stop(50_000_000, 0), Some(period));
+
+        // The last words before a crash are its cause, and a first start follows no stop.
+        assert_eq!((stop(50_000_000, 1), stop(0, 0)), (None, None));
+    }
 }

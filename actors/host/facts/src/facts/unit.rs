@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,NRestarts,MainPID,User,Restart,\
     RemainAfterExit,CanReload,FreezerState,Transient,NeedDaemonReload,MemoryMax,PIDFile,\
     TriggeredBy,Conflicts,ConflictedBy,Requires,Requisite,BindsTo,Wants,After,TimeoutStartUSec,\
-    InvocationID,Slice,LimitNPROCSoft,StateChangeTimestampMonotonic";
+    InvocationID,Slice,LimitNPROCSoft,StateChangeTimestampMonotonic,ActiveExitTimestampMonotonic";
 /// `ExecMainCode` of a process that exited by itself (`CLD_EXITED` in sigaction(2)).
 const EXITED: u64 = 1;
 /// A socket starts a unit again without a pause, in which its failure could be examined. This many
