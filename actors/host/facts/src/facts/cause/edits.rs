@@ -143,9 +143,10 @@ pub(super) fn apply(evidence: &mut Evidence, edits: Edits) {
         }
     }
     // The file may have been put back between its reading and the exit. If none was touched, the
-    // fault is in one that the snapshot lacks.
-    let was_put_back =
-        is_known_good && edits.file > Some(failed_at.minus(last_run::STARTUP_PERIOD));
+    // fault is in one that the snapshot lacks. A file that is older than the snapshot was never away.
+    let worked_at = evidence.snapshot.as_ref().map(|known| known.taken_at);
+    let was_put_back = is_known_good
+        && edits.file > Some(failed_at.minus(last_run::STARTUP_PERIOD)).max(worked_at);
     for finding in &mut evidence.findings {
         let is_of_file = finding.cause.kind == Kind::BadConfig || finding.test == Test::Path;
         finding.is_cleared |= was_put_back && is_of_file && !finding.cause.is_confirmed

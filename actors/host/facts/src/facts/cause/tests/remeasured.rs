@@ -149,6 +149,25 @@ fn a_configuration_is_cleared_if_it_is_untried_or_was_put_back() {
 }
 
 #[test]
+fn a_file_that_was_written_just_before_the_service_worked_was_not_put_back() {
+    for (worked_ago, expected) in [(2, Kind::BadConfig), (4, Kind::Crashed)] {
+        let mut evidence = failed("invalid configuration");
+        let failed_at = evidence.failed_at().unwrap();
+        evidence.changes = Some(vec![]);
+        evidence.snapshot = Some(std::sync::Arc::new(hale_snapshots::known_good::Snapshot {
+            taken_at: failed_at.minus(Duration::from_secs(worked_ago)),
+            ..Default::default()
+        }));
+        let edits = Edits {
+            file: Some(failed_at.minus(Duration::from_secs(3))),
+            ..Edits::default()
+        };
+        edits::apply(&mut evidence, edits);
+        assert_eq!(classify(&evidence).kind, expected);
+    }
+}
+
+#[test]
 fn a_crash_loop_carries_its_error_and_not_a_file_that_was_only_touched() {
     let mut evidence = failed("KeyError: 'port'\n[ERROR] Reason: Worker failed to boot.\nbye");
     evidence.unit.as_mut().unwrap().changed_config_file = Some("/etc/shop.ini".into());
