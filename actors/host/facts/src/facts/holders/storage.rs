@@ -39,7 +39,7 @@ pub(super) struct Place {
 struct Contents {
     shortage: Shortage,
     places: Vec<Place>,
-    /// The place of the largest file that was written recently.
+    /// The place of the file that is most likely to be filling it.
     growing: Option<PathBuf>,
     open: Vec<Handle>,
     is_complete: bool,
@@ -136,17 +136,17 @@ pub(super) fn largest(directories: &[Directory], by_inodes: bool) -> Vec<Place> 
     places
 }
 
-/// Returns the place of the largest file that was written recently, if that file takes a notable part
-/// of the disk. It adds the file unless `places` has it or its directory.
+/// Returns the place of the largest file that was written recently and takes a notable part of the
+/// disk. One that is still open comes first. It adds the file unless `places` has it or its directory.
 pub(super) fn growing(
     directories: &[Directory],
     disk_bytes: u64,
+    is_open: impl Fn(&Path) -> bool,
     places: &mut Vec<Place>,
 ) -> Option<PathBuf> {
-    let (path, amount) = usage::recent_in(directories).into_iter().next()?;
-    if percent(amount, Some(disk_bytes)) < MIN_PERCENT {
-        return None;
-    }
+    let recent = usage::recent_in(directories).into_iter();
+    let notable = recent.filter(|(_, bytes)| percent(*bytes, Some(disk_bytes)) >= MIN_PERCENT);
+    let (path, amount) = notable.max_by_key(|(path, bytes)| (is_open(path), *bytes))?;
 
     let has_it = |place: &&Place| place.path == path || Some(&*place.path) == path.parent();
     if let Some(known) = places.iter().find(has_it) {
@@ -190,9 +190,10 @@ impl Contents {
             true => ("inodes", system::file_system(mount)?.f_files, "inodes "),
             false => ("disk", disk.used_bytes.saturating_add(disk.free_bytes), ""),
         };
+        let is_open = |file: &Path| open.iter().any(|h| Path::new(&h.path) == file);
         let growing = match by_inodes {
             true => None,
-            false => growing(&walked.directories, total, &mut places),
+            false => growing(&walked.directories, total, is_open, &mut places),
         };
         let label = format!("{noun}on {}", disk.mount);
         Ok(Self {

@@ -216,6 +216,7 @@ fn a_file_that_was_written_recently_is_a_place_beside_larger_old_ones() {
     let create = crate::facts::test_files::create;
     create(root.path(), "uploads/film.mp4", &vec![1; 4 << 20], 1);
     create(root.path(), "shop/debug.out", &vec![1; 256 << 10], 0);
+    create(root.path(), "export/done.csv", &vec![1; 384 << 10], 0);
     let budget = usage::Budget {
         entries: 1000,
         time: Duration::from_secs(600),
@@ -224,10 +225,14 @@ fn a_file_that_was_written_recently_is_a_place_beside_larger_old_ones() {
     let mut places = storage::largest(&walked, false);
     assert_eq!(places.len(), 1);
 
-    // It counts by its share of the disk, and only once.
-    assert_eq!(storage::growing(&walked, 8 << 20, &mut places), None);
+    // It counts by its share of the disk, before a larger one that is closed, and only once.
+    let is_open = |file: &std::path::Path| file.ends_with("debug.out");
+    assert_eq!(
+        storage::growing(&walked, 8 << 20, is_open, &mut places),
+        None
+    );
     for _ in 0..2 {
-        let growing = storage::growing(&walked, 2 << 20, &mut places);
+        let growing = storage::growing(&walked, 2 << 20, is_open, &mut places);
         assert_eq!(growing, Some(root.path().join("shop/debug.out")));
         assert_eq!(places.len(), 2);
     }
