@@ -110,6 +110,9 @@ pub(crate) struct Spec {
     /// Paths in the host without which the case is skipped.
     #[serde(default)]
     pub(crate) paths: Vec<String>,
+    /// Whether it needs software of Debian 13, and is selected only on those hosts.
+    #[serde(default)]
+    pub(crate) needs_trixie: bool,
     /// The size of `/`, in the syntax of `mount -o size=`.
     #[serde(default = "default_disk")]
     pub(crate) disk: String,

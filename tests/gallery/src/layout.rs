@@ -135,9 +135,14 @@ pub(crate) fn compose(files: &Files, target: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether the hosts run Debian 13.
+pub(crate) fn is_trixie() -> bool {
+    std::env::var("HALE_GALLERY_RELEASE").as_deref() == Ok("trixie")
+}
+
 /// Replaces the versions of Debian 12 in a text file, if the hosts run Debian 13.
 fn adapt_to_release(path: &Path) -> std::io::Result<()> {
-    if std::env::var("HALE_GALLERY_RELEASE").as_deref() != Ok("trixie") {
+    if !is_trixie() {
         return Ok(());
     }
 

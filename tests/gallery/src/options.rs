@@ -180,7 +180,8 @@ impl Options {
             Image::Servers => is_named || !self.rollback,
             Image::Vm => is_named || self.vm,
         };
-        has_image && (case.spec.smoke || !self.smoke)
+        let has_release = !case.spec.needs_trixie || crate::layout::is_trixie();
+        has_image && has_release && (case.spec.smoke || !self.smoke)
     }
 }
 
