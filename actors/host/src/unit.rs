@@ -16,6 +16,9 @@ pub mod upgrade;
 use crate::Properties;
 use std::time::Duration;
 
+/// The setting of a unit whose port and checks do not show that it is a daemon.
+pub const MAY_BE_JOB: &str = "may_be_job";
+
 /// How long a process that systemd has restarted must run before it is reported as active.
 const MIN_UPTIME: Duration = Duration::from_millis(750);
 /// How long systemd may take to notice that a process has exited.

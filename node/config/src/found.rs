@@ -74,6 +74,7 @@ impl Config {
             }
             let known = self.telemetry.health.len();
             add_sensors(&mut self.telemetry, found.telemetry);
+            self.note_possible_jobs(known);
 
             // Discovery finds a URL only in a label, which the team has written too.
             if let Some(written) = &mut self.written {
@@ -83,6 +84,19 @@ impl Config {
 
         // The host name is already resolved.
         self.settled("")
+    }
+
+    /// Marks the services for which the file names a unit, and whose only health checks follow the
+    /// first `known`. A job may listen too, to serve its metrics, and must not run twice.
+    fn note_possible_jobs(&mut self, known: usize) {
+        let (own, found) = self.telemetry.health.split_at(known);
+        for service in found.iter().map(|check| &check.service) {
+            let is_located = self.written.iter().any(|w| w.located.contains(service));
+            if is_located && own.iter().all(|check| check.service != *service) {
+                let facts = self.executor.services.entry(service.clone()).or_default();
+                facts.insert(hale_host::unit::MAY_BE_JOB.into(), true.into());
+            }
+        }
     }
 
     /// Drops the software that only a service's name has suggested, because discovery knows better.
@@ -157,6 +171,11 @@ fn add_sensors(all: &mut TelemetryConfig, mut found: TelemetryConfig) {
             None => all.services.push(new),
         }
     }
+
+    // A check of its port would fail each time that a job ends.
+    found
+        .health
+        .retain(|new| !all.may_exit.contains(&new.service) || new.http.is_some());
 
     // The team may have written its URL because the probe's `GET /` has an effect.
     for mut new in found.health {

@@ -83,6 +83,23 @@ fn a_check_a_log_or_one_setting_leaves_an_application_its_unit_log_and_check() {
 }
 
 #[test]
+fn a_found_port_does_not_make_a_daemon_of_what_the_file_may_mean_as_a_job() {
+    let of = |text| with_applications(text, &[application("import", 9100)]);
+    let may_be_job = |config: &Config| {
+        let facts = &config.executor.services[&"import".parse::<ServiceName>().unwrap()];
+        facts.contains_key(hale_host::unit::MAY_BE_JOB)
+    };
+    assert!(may_be_job(&of("[services.import]\nunit = 'import'")));
+    for text in ["", "[services.import]\nport = 9100"] {
+        assert!(!may_be_job(&of(text)), "{text}");
+    }
+
+    let job = of("[services.import]\nmay_exit = true");
+    assert_eq!(setting(&job, "import", "unit"), Some("import.service"));
+    assert!(job.telemetry.health.is_empty());
+}
+
+#[test]
 fn a_service_is_matched_by_its_name_before_its_address() {
     let all = [application("front", 80), application("shop", 8000)];
     let url = "health_url = 'http://localhost/up'";

@@ -275,6 +275,7 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
             && port.is_some_and(|p| p.covers(target.text("host"))),
         is_declared_daemon: target.text("software").is_some()
             || target.settings.get("keep_running") == Some(&true.into()),
+        may_be_job: target.settings.contains_key(hale_host::unit::MAY_BE_JOB),
         dependencies: dependencies?.cloned().unwrap_or_default(),
         lines,
         was_oom_killed: reports(target, "process_oom_killed", None),

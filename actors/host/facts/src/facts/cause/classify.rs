@@ -122,7 +122,7 @@ fn of_stopped_unit(unit: &Unit, evidence: &Evidence) -> Cause {
 /// Distinguishes a daemon, which may be started again, from a job, which must not run twice.
 fn of_clean_exit(unit: &Unit, evidence: &Evidence) -> Cause {
     let has_trigger = |kind| unit.triggered_by.iter().any(|name| name.ends_with(kind));
-    let is_checked = evidence.health.is_some() || evidence.port.is_some();
+    let is_checked = (evidence.health.is_some() || evidence.port.is_some()) && !evidence.may_be_job;
     if unit.is_job || !is_checked && (has_trigger(".timer") || has_trigger(".path")) {
         return Cause::measured(Kind::Finished);
     }

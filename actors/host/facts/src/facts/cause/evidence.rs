@@ -57,6 +57,8 @@ pub(super) struct Evidence {
     pub(super) owns_port: bool,
     /// Whether its settings show that it is meant to keep running.
     pub(super) is_declared_daemon: bool,
+    /// Whether its port and its checks say nothing about that, because the team did not write them.
+    pub(super) may_be_job: bool,
     pub(super) dependencies: Dependencies,
     /// A server that has not responded to the service, or a database that has a fault.
     pub(super) blocked_by: Option<Cause>,

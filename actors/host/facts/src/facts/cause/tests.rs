@@ -155,6 +155,8 @@ fn a_clean_exit_is_a_finished_job_unless_something_shows_a_daemon() {
     listening.port = Some(Port::default());
     assert_eq!(classify(&declared).kind, Kind::Stopped);
     assert_eq!(classify(&listening).kind, Kind::Stopped);
+    listening.may_be_job = true;
+    assert_eq!(classify(&listening).kind, Kind::Finished);
     let mut unloaded = exited("ExecMainCode=0");
     unloaded.unit.as_mut().unwrap().history.ends = vec![(now(), false)];
     assert_eq!(classify(&unloaded).kind, Kind::Finished);
