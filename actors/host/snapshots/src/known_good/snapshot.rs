@@ -221,8 +221,15 @@ impl Snapshot {
                 .get(path)
                 .is_some_and(|l| l.target == link.target)
         };
+        // Rotation and restarts create written files again, often with another owner.
+        let has_attributes = |(path, old): (&PathBuf, &Place)| {
+            let is_lasting = old.is_directory || old.purpose == Purpose::Input;
+            let new = self.places.get(path).filter(|_| is_lasting);
+            new.is_none_or(|new| new.attributes == old.attributes)
+        };
         let size = |of: &Self| of.files.len() + of.links.len();
         earlier.files.keys().all(|p| self.has_same_file(earlier, p))
+            && earlier.places.iter().all(has_attributes)
             && earlier.links.iter().all(has_link)
             && earlier.trees.iter().all(|(root, old)| {
                 self.trees

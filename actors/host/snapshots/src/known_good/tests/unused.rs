@@ -33,6 +33,18 @@ fn the_snapshot_that_clients_used_outlasts_later_ones_and_a_restart_and_returns_
 }
 
 #[test]
+fn a_directorys_new_mode_that_passes_the_checks_can_be_undone_if_clients_fail() {
+    let host = after_edits(&[]);
+    fs::set_permissions(host.path("logs"), PermissionsExt::from_mode(0o700)).unwrap();
+    host.record(later(), None);
+    assert_eq!(host.summaries(), "");
+
+    assert!(host.store.retract_unused(&shop(), now()));
+    let parts = Vec::from_iter(host.changes().into_iter().map(|change| change.part));
+    assert_eq!(parts, [Part::Permissions]);
+}
+
+#[test]
 fn a_failure_long_after_a_change_leaves_it_good_if_hale_cannot_see_the_clients() {
     let host = after_edits(&["port 1"]);
     let next_hour = now().plus(Duration::from_secs(3600));
