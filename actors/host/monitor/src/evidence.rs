@@ -67,6 +67,8 @@ pub(crate) struct Series {
     pub(crate) usual_interval: Option<f32>,
     /// When other evidence last agreed with it.
     pub(crate) agreed_at: Option<Timestamp>,
+    /// Whether it began with a start or a change. A later one that has not helped leaves that true.
+    pub(crate) follows_change: bool,
 }
 
 impl Series {
@@ -119,6 +121,7 @@ impl Evidence {
             routes: Spread::None,
             usual_interval: None,
             agreed_at: None,
+            follows_change: false,
         });
         series.latest = now;
         series.count = series.count.saturating_add(1);

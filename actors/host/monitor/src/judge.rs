@@ -173,15 +173,20 @@ impl Judge<'_> {
             (Source::SmallerReplies, Some(Channel::Log))
                 if matches!(subject, Subject::Whole(_)) =>
             {
-                has_error || follows(series, self.changed_at, PERSISTENCE)
+                has_error || self.follows_change(series)
             }
             (Source::SmallerReplies, _) => has_error,
             (_, Some(Channel::Proxy)) => {
                 let is_failure = |source| matches!(source, Source::ErrorRate | Source::Failures);
                 has_error || shows(is_failure, |channel| channel == Channel::Log)
             }
-            _ => has_error || follows(series, self.changed_at, PERSISTENCE),
+            _ => has_error || self.follows_change(series),
         }
+    }
+
+    /// Returns whether a series began with a start or a change, whatever has happened since.
+    pub(crate) fn follows_change(&self, series: &Series) -> bool {
+        series.follows_change || follows(series, self.changed_at, PERSISTENCE)
     }
 
     /// Returns the most telling error that began with a series, and keeps coming.

@@ -368,12 +368,14 @@ impl Monitor {
             .evidence
             .iter()
             .filter(|((source, _), _)| source.is_inferred());
-        let inferred = Vec::from_iter(
-            inferred.map(|(key, series)| (key.clone(), judge.has_agreement(key, series))),
-        );
-        for (key, has_agreement) in inferred {
-            if let Some(series) = self.evidence.get_mut(&key).filter(|_| has_agreement) {
-                series.agreed_at = Some(now);
+        let inferred = Vec::from_iter(inferred.map(|(key, series)| {
+            let has_agreement = judge.has_agreement(key, series);
+            (key.clone(), has_agreement, judge.follows_change(series))
+        }));
+        for (key, has_agreement, follows_change) in inferred {
+            if let Some(series) = self.evidence.get_mut(&key) {
+                series.agreed_at = has_agreement.then_some(now).or(series.agreed_at);
+                series.follows_change = follows_change;
             }
 
             // The sources of named subjects learn for themselves.

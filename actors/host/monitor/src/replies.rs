@@ -183,12 +183,14 @@ impl Flow {
         self.clients.insert(0, (reply.client, now));
 
         // A connection shows no status, so only a regular client's usual exchange counts as served.
+        // A short message in place of a page may be an error with status 200.
         let own = records.usual.get(reply.client_topic());
         let is_usual = !is_smaller && own.is_some_and(Habit::is_established);
         if !is_smaller {
             records.evidence.end(Source::SmallerReplies, kind.clone());
         }
-        if is_usual || reply.status.is_some() {
+        let is_stub = is_smaller && own.is_some_and(|own| reply.is_stub(own));
+        if is_usual || reply.status.is_some() && !is_stub {
             self.served_at = Some(now);
         }
     }

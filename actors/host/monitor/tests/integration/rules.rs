@@ -288,6 +288,35 @@ fn a_short_message_in_place_of_every_page_counts_after_a_change() {
 }
 
 #[test]
+fn short_messages_serve_no_one_and_a_restart_that_leaves_them_does_not_end_the_outage() {
+    let short = |_| {
+        let request = |route| Request {
+            route,
+            client: 1,
+            status: 200,
+            bytes: Some(300),
+            seconds: None,
+        };
+        vec![Input::Requests {
+            is_past: false,
+            all: vec![request(1), request(2)],
+        }]
+    };
+    let mut host = in_use();
+    let served_at = host.report("shop").served_at;
+    host.take(Input::Started);
+    assert!(host.run(70, short).is_some());
+    assert_eq!(host.report("shop").served_at, served_at);
+
+    host.take(Input::Started);
+    host.run(120, short);
+    assert!(host.report("shop").fault().is_some());
+
+    host.run(2, |_| vec![requests(&[(1, 1, 200), (1, 2, 200)])]);
+    assert!(host.report("shop").fault().is_none());
+}
+
+#[test]
 fn an_error_that_came_while_it_worked_confirms_nothing() {
     let mut host = mail_in_use();
     host.run(400, |_| vec![connections(&[(1, [5000, 400])]), error()]);
