@@ -70,7 +70,16 @@ pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadE
             excerpt(&mask.apply(line))
         )));
     }
-    Ok(waiting.map(str::to_owned))
+
+    // A master that fails at each start sleeps while it waits for its workers to end.
+    let is_looping = match waiting {
+        Some(_) => facts
+            .unit()
+            .await?
+            .is_some_and(|unit| unit.is_crash_looping),
+        None => false,
+    };
+    Ok(waiting.filter(|_| !is_looping).map(str::to_owned))
 }
 
 /// Describes a standstill of a worker that is not known to be a deadlock. This blocks.
