@@ -45,4 +45,3 @@ diagnose:
     type: condition
     when: has(service.upstream_url)
     condition: service.upstream_url in facts.dependencies.down
-    weight: weak
