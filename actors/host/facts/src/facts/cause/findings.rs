@@ -229,8 +229,12 @@ pub(in crate::facts) fn lacks_room(fs: &rustix::fs::StatVfs) -> bool {
 fn is_still_full(path: &Path) -> bool {
     file_system(path).is_some_and(|fs| {
         let bytes = |blocks: u64| blocks.saturating_mul(fs.f_frsize);
-        lacks_room(&fs) || bytes(fs.f_bavail) < MIN_FREED_BYTES.min(bytes(fs.f_blocks) / 10)
+        lacks_room(&fs) || !is_freed(bytes(fs.f_bavail), bytes(fs.f_blocks))
     })
+}
+
+fn is_freed(free_bytes: u64, size: u64) -> bool {
+    free_bytes >= MIN_FREED_BYTES.min(size / 10)
 }
 
 fn is_read_only(path: &Path) -> bool {
@@ -335,5 +339,17 @@ pub(super) async fn retry_lookups(evidence: &mut Evidence) {
     {
         let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0))).await;
         finding.is_cleared |= matches!(found, Ok(Ok(_)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nodes_released_reserve_does_not_free_a_disk() {
+        let is_freed_mib = |free: u64, size: u64| is_freed(free << 20, size << 20);
+        assert!(!is_freed_mib(48, 20_000) && is_freed_mib(100, 20_000));
+        assert!(!is_freed_mib(4, 64) && is_freed_mib(8, 64), "a small disk");
     }
 }
