@@ -176,22 +176,41 @@ fn find<T>(
     unread.map_or(Ok(None), Err)
 }
 
-pub(super) fn schemas(known: &Snapshot) -> Schemas {
-    let mut all = Schemas::new();
+/// Returns a file that is in one of the service's places.
+fn entry_at(known: &Snapshot, path: &Path) -> Option<Entry> {
+    let enclosing = places(known).filter(|(place, _)| path.starts_with(place));
+    let (_, named_by) = enclosing.max_by_key(|(place, _)| place.as_os_str().len())?;
+    let found = path::resolve_for(&named_by, path, Last::Keep).ok()?;
+    let metadata = found.metadata().ok().filter(|found| found.is_file())?;
+    Some(Entry {
+        path: path.into(),
+        named_by,
+        metadata: metadata.clone(),
+    })
+}
+
+pub(in crate::known_good) fn schemas(known: &Snapshot) -> Schemas {
+    let mut entries = BTreeMap::new();
     let _ = find::<()>(known, vec![], MAX_OPENED, |entry| {
-        if entry.is_sqlite() {
-            let schema = entry
-                .open("")
-                .ok()
-                .and_then(|file| sqlite::read(file, entry.open("-wal").ok()));
-            all.insert(
-                entry.path.display().to_string(),
-                schema.ok_or_else(|| "it is damaged or too complex".into()),
-            );
-        }
+        entries.insert(entry.path.clone(), entry);
         None
     });
-    all
+
+    // New files may have pushed a recorded database beyond the limit of that search.
+    let recorded = known.databases.schemas.keys();
+    let recorded = recorded.filter_map(|name| entry_at(known, Path::new(name)));
+    entries.extend(recorded.map(|entry| (entry.path.clone(), entry)));
+
+    let read = |entry: Entry| {
+        let file = entry.open("").ok();
+        let schema = file.and_then(|file| sqlite::read(file, entry.open("-wal").ok()));
+        (
+            entry.path.display().to_string(),
+            schema.ok_or_else(|| "it is damaged or too complex".into()),
+        )
+    };
+    let databases = entries.into_values().filter(Entry::is_sqlite);
+    databases.map(read).collect()
 }
 
 impl Snapshot {

@@ -329,3 +329,29 @@ fn the_tree_of_an_application_is_its_checkout_at_any_depth() {
         assert_eq!(Vec::from_iter(roots.into_keys()), [host.path(expected)]);
     }
 }
+
+#[test]
+fn a_recorded_database_is_read_however_many_files_precede_it() {
+    let host = Host::new();
+    let database = host.path("app/store/z/orders");
+    fs::create_dir_all(database.parent().unwrap()).unwrap();
+    fs::write(&database, include_bytes!("../data/seed.sqlite3")).unwrap();
+
+    let mut known = Snapshot::default();
+    let tree = known.trees.entry(host.path("app")).or_default();
+    tree.data.insert("store".into());
+    let before = data::files::schemas(&known);
+    let name = database.display().to_string();
+    assert!(before[&name].is_ok());
+
+    for n in 0..400 {
+        host.write(&format!("app/store/page-{n}"), "text");
+    }
+    assert!(data::files::schemas(&known).is_empty());
+    let digest = host.store.objects().put_json(&()).unwrap();
+    known.databases.schemas.insert(name, digest);
+    assert_eq!(data::files::schemas(&known), before);
+
+    fs::remove_file(database).unwrap();
+    assert!(data::files::schemas(&known).is_empty());
+}
