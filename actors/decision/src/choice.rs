@@ -135,7 +135,9 @@ impl<'a, O: Observer> Chooser<'a, O> {
     async fn choose(&mut self) -> Result<(Choice<'a>, Option<usize>), O::Error> {
         let mut learned = None;
         for (at, row) in TABLE.iter().enumerate() {
-            if !self.situation.shows(row.fault) {
+            // The result of a start shows whether a new owner or mode is in its way.
+            let is_premature = row.fault == Fault::Access && self.awaits_start();
+            if is_premature || !self.situation.shows(row.fault) {
                 continue;
             }
             let choice = match row.remedies {

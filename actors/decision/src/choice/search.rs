@@ -150,7 +150,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
 
     /// Returns whether a start is under way whose result will show the cause in a moment. A search
     /// would only delay the next measurement, on a busy host by a minute.
-    fn awaits_start(&self) -> bool {
+    pub(super) fn awaits_start(&self) -> bool {
         self.attempts.is_early && self.situation.diagnosis.kind == Some(Kind::Starting)
     }
 

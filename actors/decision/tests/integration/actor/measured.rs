@@ -121,6 +121,33 @@ async fn only_an_unattended_repair_of_the_logged_error_precedes_a_restore() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_owner_is_not_reverted_while_a_start_may_still_succeed() {
+    const REVERT: &str = "data_owner_restore";
+    for (kind, is_chosen_at_once) in [(Kind::PermissionDenied, true), (Kind::Starting, false)] {
+        let mut setup = setup(&[REVERT], &[]);
+        setup.added.push(Entry {
+            is_ranked: false,
+            ..entry(REVERT)
+        });
+        let changes = json!([{
+            "service": "shop", "at": "2026-02-12T11:26:00Z", "part": "permissions", "kind": "modified",
+            "state": "unverified", "subject": "/srv/orders", "summary": "shop to root",
+        }]);
+        setup.measurement.changes = serde_json::from_value(changes).unwrap();
+        setup.measurement.kind = Some(kind);
+
+        let mut node = start(setup).await;
+        let (anomalies, events) = unhealthy_service();
+        node.cycles(0..2, &anomalies, &events).await;
+        if !is_chosen_at_once {
+            node.expect_nothing();
+            advance(20).await;
+        }
+        node.expect_run(REVERT);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_holder_nominates_a_playbook_and_the_safety_gates_stay() {
     let mut setup = setup(&[RESTART, "end_job"], &[]);
     setup.measurement.holders = Some(vec![consumer("memory", "the import holds 80 %")]);
