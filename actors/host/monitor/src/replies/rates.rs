@@ -3,7 +3,7 @@
 use super::Reply;
 use crate::evidence::{Evidence, Key, Spread};
 use crate::failure::{Failure, FailureKind};
-use crate::table::{MOMENT, Source};
+use crate::table::{MOMENT, PERSISTENCE, Source};
 use hale_model::Timestamp;
 
 /// A slice of the requests has at least this many, and lasts for at least a [`MOMENT`].
@@ -15,6 +15,8 @@ const MISSED_FAILURES: f64 = 3.0;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Rate {
     slice: Slice,
+    /// The route and the time of the last bad request, until a good one has had that route.
+    unserved: Option<(u32, Timestamp)>,
     /// The good requests since the last bad one.
     good_run: u32,
     /// The share of bad requests in the last slice.
@@ -48,10 +50,12 @@ impl Rate {
         slice.total += 1;
         if !is_bad {
             self.good_run = self.good_run.saturating_add(1);
+            self.unserved.take_if(|(route, _)| *route == reply.route);
             return;
         }
 
         self.good_run = 0;
+        self.unserved = Some((reply.route, now));
         slice.bad += 1;
         slice.singled_out += u32::from(is_singled_out);
         slice.clients.add(Spread::One(reply.client));
@@ -68,8 +72,13 @@ impl Rate {
         let series = evidence.get(source, subject.clone());
         let has_lasted = series.is_some_and(|series| series.has_lasted(source));
 
-        // Enough good requests in a row end a lasting fault, even before the slice is complete.
-        if has_lasted && f64::from(self.good_run) * self.share >= MISSED_FAILURES {
+        // Enough good requests in a row end a lasting fault, even before the slice is complete. A burst
+        // on other routes, such as a page's images or Hale's own probes, fits between two failures.
+        let may_be_burst = self
+            .unserved
+            .is_some_and(|(_, at)| now.since(at) < PERSISTENCE);
+        let is_long_run = f64::from(self.good_run) * self.share >= MISSED_FAILURES;
+        if has_lasted && is_long_run && !may_be_burst {
             evidence.end(source, subject);
             *self = Self::default();
             return;

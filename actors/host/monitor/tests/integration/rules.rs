@@ -189,6 +189,24 @@ fn a_share_of_errors_counts_unless_one_client_provokes_them() {
 }
 
 #[test]
+fn a_burst_on_other_routes_does_not_end_a_share_of_errors() {
+    let failing = |_| vec![requests(&[(1, 1, 200), (1, 1, 200), (1, 2, 500)])];
+    let has_ended = |seconds, all: &[(u32, u32, u16)]| {
+        let mut host = in_use();
+        host.run(90, failing);
+        assert!(host.report("shop").fault().is_some());
+        host.run(seconds, |_| vec![requests(all)]);
+        host.report("shop").fault().is_none()
+    };
+
+    assert!(!has_ended(2, &[(1, 1, 200); 14]));
+    assert!(has_ended(2, &[(1, 2, 200); 14]));
+
+    // No client may ask for the route again.
+    assert!(has_ended(32, &[(1, 1, 200)]));
+}
+
+#[test]
 fn an_undo_accounts_for_the_errors_before_it_and_not_for_later_ones() {
     let failing = |_| vec![requests(&[(1, 1, 200), (1, 1, 200), (1, 2, 500)])];
     let served = |_| vec![requests(&[(1, 1, 200)])];
