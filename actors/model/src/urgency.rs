@@ -103,6 +103,11 @@ impl Symptom {
         self.first_at.unwrap_or(self.since)
     }
 
+    /// Returns whether it is the check `SERVICE:clients`, which neither the runtime nor the team reports.
+    pub fn is_inferred(&self) -> bool {
+        self.key.split(':').nth(2) == Some("clients")
+    }
+
     /// Returns whether it is or was harm that Hale measured itself, unlike another system's alert.
     pub fn is_measured_harm(&self) -> bool {
         self.urgency == Urgency::Page && self.kind != SymptomKind::Alert

@@ -160,7 +160,7 @@ impl Outage {
         };
 
         // What Hale infers from clients is reported as a check, and follows the team's own much later.
-        let is_inferred = symptom.key.split(':').nth(2) == Some("clients");
+        let is_inferred = symptom.is_inferred();
         for (key, known) in &self.0 {
             let is_same_sensor = key.split(':').next() == symptom.key.split(':').next();
             let is_echo = is_inferred

@@ -4,11 +4,14 @@ use super::{Activity, Briefing, NextStep, quotes, repeats};
 use crate::human::clock;
 use crate::{Analysis, HostName, Incident, ServiceName, Symptom, SymptomKind, Timestamp, Urgency};
 use std::cmp::Reverse;
+use std::time::Duration;
 
 const MAX_SYMPTOMS: usize = 6;
 const MAX_LOG_LINES: usize = 2;
 /// How long before an outage its first error may be logged.
-const MAX_ERROR_LEAD: std::time::Duration = std::time::Duration::from_secs(30);
+const MAX_ERROR_LEAD: Duration = Duration::from_secs(30);
+/// How long a fault that only clients show has already lasted when it becomes a symptom.
+const INFERENCE_DELAY: Duration = Duration::from_secs(60);
 const MAX_HOLDERS: usize = 3;
 const MAX_CHANGES: usize = 3;
 
@@ -117,10 +120,15 @@ pub(super) fn ended_at(incident: &Incident, activity: &Activity) -> Option<Times
 /// come first, because they are why a person is notified again.
 pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) -> Vec<String> {
     let shown = rest.text();
+    let harm = incident.symptoms.iter().filter(|s| s.is_measured_harm());
+    let max_lead = match harm.min_by_key(|s| s.onset()) {
+        Some(first) if first.is_inferred() => MAX_ERROR_LEAD + INFERENCE_DELAY,
+        _ => MAX_ERROR_LEAD,
+    };
     let is_minor = |s: &Symptom| {
         let has_cause = incident.cause.is_some() || incident.circumstances.has_telling_lines();
         // Errors that it logged while it still worked are no part of the outage.
-        let is_usual = incident.began_at().since(s.onset()) > MAX_ERROR_LEAD;
+        let is_usual = incident.began_at().since(s.onset()) > max_lead;
         let is_explained = s.kind == SymptomKind::Logged && (has_cause || is_usual);
         s.urgency < Urgency::Page
             && incident.urgency == Urgency::Page

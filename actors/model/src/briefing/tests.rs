@@ -360,7 +360,7 @@ fn an_outage_that_began_during_a_run_is_not_called_fixed() {
 
 #[test]
 fn a_page_omits_errors_that_were_logged_long_before_its_outage() {
-    let affects = |lead| {
+    let affects = |lead, key: &str| {
         let symptoms = [
             (SymptomKind::Check, "port 81 refuses"),
             (SymptomKind::Logged, "# Errors"),
@@ -370,9 +370,14 @@ fn a_page_omits_errors_that_were_logged_long_before_its_outage() {
             unreachable!()
         };
         outage.since = outage.since.plus(Duration::from_secs(lead));
+        outage.key = key.into();
         errors.urgency = Urgency::Notice;
         Briefing::of(&incident, &Activity::Diagnosing).affects
     };
-    assert_eq!(affects(10), ["# Errors"]);
-    assert_eq!(affects(60), [""; 0]);
+    assert_eq!(affects(10, "check:shop-tcp"), ["# Errors"]);
+    assert_eq!(affects(60, "check:shop-tcp"), [""; 0]);
+
+    // A share of errors has lasted for a while when it counts.
+    assert_eq!(affects(60, "check:shop:clients"), ["# Errors"]);
+    assert_eq!(affects(120, "check:shop:clients"), [""; 0]);
 }
